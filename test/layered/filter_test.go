@@ -86,7 +86,7 @@ func (s *shop) test() {
 	s.Cleanup(func() { _, _ = s.db.Exec("DROP TABLE " + s.runs) }) // The next run has another name.
 	s.broker = rmqtest.Start(s, rmqtest.Options{})
 	must(s, s.broker.CreateTopic("orders", 4))
-	const permissions = "~dedup-filter:* +@bitmap +@string +@transaction +expire +del" // as in docs/stores.md
+	const permissions = "~dedup-filter:* +@bitmap +@string +@transaction +expire +del" // as in docs/large-stores.md
 	server := testserver.Redis(s, strings.Fields("--appendonly no --user filter on nopass +eval +keys "+permissions)...)
 	o := redisstore.ClientOptions(server.Addr())
 	o.Username = "filter"
