@@ -51,8 +51,9 @@ type Server struct {
 	// TLS is the TLS configuration. If nil, the proxy's certificate must be signed by a CA that the system trusts.
 	TLS *tls.Config
 
-	// NoTLS turns encryption off, so anyone on the network can read messages and act as your account. It is required if
-	// the proxy has no certificate configured.
+	// NoTLS turns encryption off, so anyone on the network can read messages and act as your account. It is required
+	// only if the proxy has TLS turned off. A proxy without a configured certificate generates its own; to keep the
+	// encryption with such a proxy, set InsecureSkipVerify in TLS instead.
 	NoTLS bool
 }
 
