@@ -185,7 +185,7 @@
 //
 // # The binary log
 //
-// A single message adds 0.9 KB to MySQL's binary log, and 1.6 KB to MariaDB's, which also logs the text of
+// A single message adds 0.9 KB to MySQL's binary log, and 1.7 KB to MariaDB's, which also logs the text of
 // statements (binlog_annotate_row_events). In batches it adds less than half of that, and a duplicate adds nothing.
 // With binlog_format STATEMENT, the server logs an "unsafe statement" warning for each write, and READ COMMITTED does
 // not work.
