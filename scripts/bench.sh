@@ -14,6 +14,7 @@
 #   peak-redis                                a local Redis and a handler that does nothing
 #   inbox-mariadb inbox-mysql inbox-postgres  the inbox, 1 ms and 5 ms from the database; MySQL needs micromamba
 #   batch-tx                                  the same with one transaction for a batch
+#   requests                                  txmsg.Requests against a transactional producer and INSERT-then-send
 #   kafka                                     Kafka consumers
 #   grpc                                      the gRPC listener against the SDK
 #   layers                                    transactions with and without Redis in front
@@ -34,7 +35,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 write=''
 [ "${1:-}" != -write ] || { write=yes; shift; }
 [ $# != 0 ] || set -- far-redis far-mariadb far-mysql far-postgres orderly latency cpu peak-redis inbox-mariadb \
-  inbox-mysql inbox-postgres batch-tx kafka grpc layers one-of-many filters full-mariadb full-redis comparison tool
+  inbox-mysql inbox-postgres batch-tx requests kafka grpc layers one-of-many filters full-mariadb full-redis \
+  comparison tool
 
 mysql='mysql-8.4' grpc='grpc-5.5.0' # entries of scripts/matrix.sh
 runs=${DEDUP_BENCH_RUNS:-5} seconds=${DEDUP_BENCH_SECONDS:-2} percent=${DEDUP_BENCH_PERCENT:-100}
@@ -158,6 +160,14 @@ part_inbox-postgres() {
 part_batch-tx() {
   with_binary_log
   consume "$inbox $database -batch 32 -messages 150000 -contenders hand,batch-tx,ours"
+}
+
+part_requests() {
+  with_binary_log
+  DEDUP_TEST_MARIADB=$(distant "$address") go test -run '^$' -bench '^BenchmarkRequests$' -benchtime 1x \
+    ./test/rocketmq -runs "$runs" -run-time "${seconds}s" | tee "$work/requests" >&2
+  servers=${servers#*, }
+  sed -n '/^|/,/^Median/p' "$work/requests" | publish
 }
 
 part_layers() {

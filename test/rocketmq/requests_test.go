@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -16,17 +14,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/apache/rocketmq-client-go/v2"
 	rmqerrors "github.com/apache/rocketmq-client-go/v2/errors"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
-	"github.com/apache/rocketmq-client-go/v2/producer"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/txmsg"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/postgres"
@@ -411,99 +405,4 @@ func TestRequestsSurviveKills(t *testing.T) {
 		s.Logf("figure: requests=%d kills=%d repeats=%d duplicates=%d orders_with_row=%d messages=%d consumer_runs=%d",
 			total, kills, repeats.Load(), duplicates.Load(), len(numbers), messages, len(s.rows("shipments")))
 	})
-}
-
-// BenchmarkRequests compares Do with an INSERT and then a send, behind the same HTTP server. The two take turns, so
-// that both meet the same load on the machine. One operation is 256 requests of each.
-func BenchmarkRequests(b *testing.B) {
-	for _, database := range []string{"SQL", "PostgreSQL"} {
-		for _, clients := range []int{1, 64} {
-			b.Run(fmt.Sprintf("%s/clients=%d", database, clients), func(b *testing.B) {
-				s := newService(b, shopConfig{
-					Schema: "b" + store.NewOwner().String()[:12], NameServer: testserver.Shared(b, "DEDUP_TEST_NAMESRV"),
-					Postgres: database == "PostgreSQL",
-				})
-				s.log = slog.New(slog.DiscardHandler)
-				must(b, rmqadmin.CreateTopic(b.Context(), s.Schema, 4, []string{s.NameServer}, rmqadmin.Options{}))
-				must(b, s.start(b.Context()))
-				defer s.requests.Close()
-				ways := []*load{newLoad(b, "plain", clients, s.insertThenSend(b)), newLoad(b, "do", clients, s)}
-				for b.Loop() {
-					for _, l := range ways {
-						l.run(b)
-					}
-					slices.Reverse(ways)
-				}
-				for _, l := range ways {
-					l.report(b)
-				}
-			})
-		}
-	}
-}
-
-// insertThenSend returns the handler that loses a message in a crash.
-func (s *service) insertThenSend(b *testing.B) http.HandlerFunc {
-	p, err := rocketmq.NewProducer(append(s.producerOptions(), producer.WithInstanceName(s.Schema))...)
-	must(b, err)
-	must(b, p.Start())
-	b.Cleanup(func() { pushtest.Shutdown(p) })
-	return func(w http.ResponseWriter, r *http.Request) {
-		no := r.Header.Get("Idempotency-Key")
-		_, err := s.db.ExecContext(r.Context(), "INSERT INTO orders VALUES ('"+no+"')")
-		if err == nil {
-			_, err = p.SendSync(r.Context(), primitive.NewMessage(s.Schema, []byte(no)).WithKeys([]string{no}))
-		}
-		if err != nil {
-			fmt.Fprint(w, err)
-			return
-		}
-		fmt.Fprint(w, txmsg.Ran)
-	}
-}
-
-// load measures one HTTP handler.
-type load struct {
-	name      string
-	clients   int
-	server    *httptest.Server
-	elapsed   time.Duration
-	latencies []time.Duration
-}
-
-// newLoad starts a server, and opens the connections with a run that does not count.
-func newLoad(b *testing.B, name string, clients int, h http.Handler) *load {
-	l := load{name: name, clients: clients, server: httptest.NewServer(h)}
-	b.Cleanup(l.server.Close)
-	l.server.Client().Transport.(*http.Transport).MaxIdleConnsPerHost = clients
-	new(l).run(b)
-	return &l
-}
-
-func (l *load) run(b *testing.B) {
-	latencies := make([]time.Duration, 256)
-	var clients sync.WaitGroup
-	started := time.Now()
-	for client := range l.clients {
-		clients.Go(func() {
-			for i := client; i < len(latencies); i += l.clients {
-				sent := time.Now()
-				if got := post(l.server.Client(), l.server.URL, store.NewOwner().String()); got != txmsg.Ran.String() {
-					b.Errorf("%s: got %s, want ran", l.name, got)
-				}
-				latencies[i] = time.Since(sent)
-			}
-		})
-	}
-	clients.Wait()
-	l.elapsed += time.Since(started)
-	l.latencies = append(l.latencies, latencies...)
-}
-
-func (l *load) report(b *testing.B) {
-	slices.Sort(l.latencies)
-	n := len(l.latencies)
-	b.ReportMetric(float64(n)/l.elapsed.Seconds(), l.name+"-req/s")
-	b.ReportMetric(l.latencies[n/2].Seconds()*1000, l.name+"-p50-ms")
-	b.ReportMetric(l.latencies[n*99/100].Seconds()*1000, l.name+"-p99-ms")
 }
