@@ -156,8 +156,10 @@ func TestFailedProbesLeaveRoomForAHealthyRecord(t *testing.T) {
 				send := func(key string) {
 					r.produce(&kgo.Record{Topic: r.orders, Key: []byte(key), Value: make([]byte, 5000)})
 				}
-				for i := range 15 { // Together they exceed the partition's reserved share.
-					send(strconv.Itoa(i))
+				sendFailing := func(n int) {
+					for range n {
+						send(rand.Text())
+					}
 				}
 				var ran atomic.Bool
 				var failures atomic.Int64
@@ -170,10 +172,13 @@ func TestFailedProbesLeaveRoomForAHealthyRecord(t *testing.T) {
 					ran.Store(true)
 					return nil
 				})
-				r.eventually("the topic pauses", func() bool { return failures.Load() > 35 })
-				for i := range 5 {
-					send(strconv.Itoa(15 + i))
-				}
+				// With OrderNone, a record that fails before the pause leaves its partition, so the pause comes first.
+				sendFailing(o.PauseAfter)
+				r.eventually("the topic pauses", func() bool { return failures.Load() >= int64(o.PauseAfter) })
+				synctest.Wait()
+				sendFailing(15) // Together they exceed the partition's reserved share.
+				r.eventually("all have been probes", func() bool { return failures.Load() > 35 })
+				sendFailing(5)
 				send("healthy")
 				r.eventuallyIn(time.Minute, "the healthy record runs", ran.Load)
 			})
