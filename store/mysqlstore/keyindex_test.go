@@ -131,8 +131,7 @@ func TestNoStatementScansATableThatIsAlteredWhileInUse(t *testing.T) {
 			}},
 		} {
 			t.Run(name, func(t *testing.T) {
-				db := pool(t, address, "")
-				db.SetMaxOpenConns(1) // The counts are those of one session.
+				db := countedPool(t, address)
 				s, err := c.open(db, mysqlstore.Options{Table: table(t, db)}.WithRetries(-1))
 				if err != nil || s.Migrate(within(t, ample)) != nil {
 					t.Fatal("no table", err)

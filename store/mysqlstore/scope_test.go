@@ -3,6 +3,7 @@ package mysqlstore_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"slices"
@@ -87,8 +88,7 @@ func TestAScanReadsEachRowOnlyAFewTimes(t *testing.T) {
 			"ours": mysqlstore.New, "Java": mysqlstore.NewJavaCompatible,
 		} {
 			t.Run(name, func(t *testing.T) {
-				db := pool(t, address, "")
-				db.SetMaxOpenConns(1) // The counts are those of one session.
+				db := countedPool(t, address)
 				s, err := open(db, mysqlstore.Options{Table: table(t, db)})
 				if err != nil || s.Migrate(within(t, ample)) != nil {
 					t.Fatal("no table", err)
@@ -135,7 +135,43 @@ func TestAScanReadsEachRowOnlyAFewTimes(t *testing.T) {
 	})
 }
 
-// rowsRead returns how many rows and index entries the pool's only session has read.
+// countedPool has one session, which reads only our tables. MySQL also counts the rows of its data dictionary, and may
+// scan them for a query of information_schema. Such queries therefore run in another session.
+func countedPool(t *testing.T, address string) *sql.DB {
+	db := poolOver(t, mysqlstore.Connector(countedConnector{connectorTo(t, address, "")}))
+	db.SetMaxOpenConns(1)
+	return db
+}
+
+type countedConnector struct{ driver.Connector }
+
+func (c countedConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	conn, err := c.Connector.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	other, err := c.Connector.Connect(ctx)
+	if err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return countedConn{conn.(mysqlConn), other.(mysqlConn)}, nil
+}
+
+type countedConn struct {
+	mysqlConn
+	other mysqlConn
+}
+
+func (c countedConn) Close() error { return errors.Join(c.mysqlConn.Close(), c.other.Close()) }
+
+func (c countedConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	if strings.Contains(query, "information_schema") {
+		return c.other.QueryContext(ctx, query, args)
+	}
+	return c.mysqlConn.QueryContext(ctx, query, args)
+}
+
+// rowsRead returns how many rows and index entries the session of a countedPool has read.
 func rowsRead(t *testing.T, db *sql.DB) (n int) {
 	t.Helper()
 	for _, name := range []string{"Handler_read_next", "Handler_read_rnd_next"} {
