@@ -115,7 +115,9 @@ func TestALargeReplayThatIsInterruptedRunsEachOrderOnce(t *testing.T) {
 		changes := func() int { return strings.Count(s.read("changes"), "fixed") }
 		for i, signal := range signals {
 			p := call(t, nil, strings.Fields(fmt.Sprint(replay, " --rate ", min(n/20, 100), " -c ", s.file))...)
-			wait.Until(t, "a part is sent", func() bool { return changes() >= (i+1)*n/4 })
+			for sent := changes(); sent < (i+1)*n/4; sent = changes() {
+				wait.Until(t, "another order is sent", func() bool { return changes() > sent })
+			}
 			p.signal(t, signal)
 			<-p.ended
 			t.Logf("%v after %d changes:\n%s", signal, changes(), &p.stderr)
