@@ -129,7 +129,7 @@ func (c *chaos) finish(judge func(logEntry), done func() bool) {
 	read := func() {
 		var err error
 		offset, err = readLogEntries(c.path, offset, func(n logEntry) {
-			if n.kind == recorded || n.kind == published { // Producers can have a backlog of check-backs.
+			if n.kind == recorded {
 				lastSuccess = time.Now()
 			}
 			judge(n)
