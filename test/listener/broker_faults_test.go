@@ -246,8 +246,10 @@ func TestBrokerNoRetryIsPublishedForAHandlerThatShutdownInterrupts(t *testing.T)
 		}))
 		return pushtest.SubscribeWrapped(m.client, s.Topic, cb, func(inner listener.Callback) listener.Callback {
 			return func(ctx context.Context, msgs ...*primitive.MessageExt) (consumeResult, error) {
-				defer close(returned)
-				return inner(ctx, msgs...)
+				result, err := inner(ctx, msgs...)
+				close(returned)
+				<-t.Context().Done() // Under the race detector, the client still runs, and would send the message back.
+				return result, err
 			}
 		})
 	})
