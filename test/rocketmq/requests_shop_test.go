@@ -2,6 +2,7 @@ package rocketmq
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
@@ -20,6 +21,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -58,6 +60,8 @@ type shopConfig struct {
 	Database   string // host:port
 	Postgres   bool
 	DiesAt     string // the point at which the process exits, or ""
+
+	SendTimeout time.Duration // 0 means wait.Limit
 }
 
 // service is one instance of the service. Each order is a row and a message with the same text, its note.
@@ -195,7 +199,7 @@ func (s *service) at(point string, f func() error) {
 
 func (s *service) producerOptions() []producer.Option {
 	return []producer.Option{
-		producer.WithNameServer([]string{s.NameServer}), producer.WithSendMsgTimeout(wait.Limit),
+		producer.WithNameServer([]string{s.NameServer}), producer.WithSendMsgTimeout(cmp.Or(s.SendTimeout, wait.Limit)),
 		producer.WithCredentials(rmqcluster.Administrator.Credentials),
 	}
 }

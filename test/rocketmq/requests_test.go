@@ -346,6 +346,7 @@ func TestRequestsSurviveKills(t *testing.T) {
 	tier.Require(t, tier.Long)
 	const total, kills, clients = 3000, 5, 16
 	onDatabases(t, func(s *shop) {
+		s.SendTimeout = 10 * time.Second // The proxy drops replies while a connection is congested.
 		var urls [2]atomic.Pointer[string]
 		var kill [2]func()
 		start := func(i int) {
