@@ -143,6 +143,8 @@ type Broker struct {
 	LimitsNotStarted bool
 	// HasPauseAfter says that the listener can pause a topic automatically.
 	HasPauseAfter bool
+	// ReplayUsesRetry says that a replayed message has one retry less than a new one.
+	ReplayUsesRetry bool
 
 	Kinds []Kind // the kinds of messages that the broker has
 

@@ -244,9 +244,13 @@ func kindsAreReplayed(f *Fixture, b Broker) {
 	if b.NoOffsets { // Over gRPC, each retry of a batched message has a new ID, so its key changes and a replay fails.
 		b = b.without(Batched)
 	}
+	runs := 4 // Two come before the replay.
+	if b.ReplayUsesRetry {
+		b, runs = b.without(Replayed), 3
+	}
 	f.Options.Key = nil
 	f.Options.Retries = 1
-	handle := func(_ context.Context, _ Message, run int) error { return failIf(run <= 3) }
+	handle := func(_ context.Context, _ Message, run int) error { return failIf(run < runs) }
 	k := StartKinds(f, b, min(fewWorkers(f), 2), handle, "order")
 	ids := k.SendKinds("order")
 	f.AwaitRuns(2, ids...)
@@ -254,7 +258,7 @@ func kindsAreReplayed(f *Fixture, b Broker) {
 		wantUnchanged(f, f.AwaitDeadLetter(id), orderOfKind(id))
 	}
 	k.replay(ids)
-	f.AwaitRuns(4, ids...)
+	f.AwaitRuns(runs, ids...)
 	if !b.NoOffsets {
 		f.AwaitAllDone(len(ids))
 	}
@@ -299,6 +303,9 @@ func kindsArePaused(f *Fixture, b Broker) {
 
 // In kindsOutlastOutage, the first runs fail together and pause the topic, so each order waits in its last retry.
 func kindsOutlastOutage(f *Fixture, b Broker) {
+	if b.ReplayUsesRetry { // Its first run would be its last.
+		b = b.without(Replayed)
+	}
 	f.Options.Retries = 1
 	f.Options.PauseAfter = len(b.Kinds)
 	bank := &bank{charges: map[string]int{}}

@@ -62,6 +62,8 @@ func TestKinds(t *testing.T) {
 	brokertest.RunKinds(t, brokertest.Broker{
 		New:   func(t *testing.T, _ bool) brokertest.Driver { return newDriver(t) },
 		Kinds: brokertest.RocketMQKinds(true), NoOffsets: true, HasPauseAfter: true,
+
+		ReplayUsesRetry: newDriver(t).countsReturns(),
 	})
 }
 
