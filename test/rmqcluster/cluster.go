@@ -223,6 +223,14 @@ func (c *Cluster) Name(t brokertest.Topic) string {
 	return map[brokertest.Topic]string{brokertest.Retries: "%RETRY%", brokertest.DeadLetters: "%DLQ%"}[t] + c.Group
 }
 
+// Register makes the brokers register with the name server now, and waits for the route of the orders. A broker that
+// has just started sometimes waits ten seconds.
+func (c *Cluster) Register() {
+	c.Helper()
+	c.AskAll(updateConfig, nil, "brokerPermission=6") // The value is the default, but setting it triggers a registration.
+	c.Await("the route of the orders", func() bool { return c.Queues(c.Endpoint, c.Group) > 0 })
+}
+
 // Queues returns how many queues the chosen broker has of a topic, as the server at addr sees it.
 func (c *Cluster) Queues(addr, topic string) int {
 	response, err := c.Try(addr, getRoute, Fields{"topic": topic}, "")

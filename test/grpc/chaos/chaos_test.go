@@ -144,6 +144,7 @@ func (f *fleet) run() {
 		f.start(victim)
 		if i == kills/2 {
 			afterProxy = f.restart("proxy5")
+			f.Register() // In local mode the broker has restarted too, and a new consumer cannot start without a route.
 		}
 	}
 	broker := "broker5-a"
