@@ -227,7 +227,7 @@ func (c *Cluster) Name(t brokertest.Topic) string {
 // has just started sometimes waits ten seconds.
 func (c *Cluster) Register() {
 	c.Helper()
-	c.AskAll(updateConfig, nil, "brokerPermission=6") // The value is the default, but setting it triggers a registration.
+	c.AskAll(updateConfig, nil, "brokerPermission=6") // Setting even this default triggers a registration.
 	c.Await("the route of the orders", func() bool { return c.Queues(c.Endpoint, c.Group) > 0 })
 }
 
