@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
@@ -171,24 +172,27 @@ func TestARejectionNamesAFieldAndNoFlag(t *testing.T) {
 }
 
 func TestListAndSelectSayThatRetryingKeysAreUnlisted(t *testing.T) {
-	records, _ := memstore.New(memstore.Options{})
-	w := status.NewWriter(records, "billing", store.NewOwner())
-	for n := range status.MaxFailures + 200 {
-		w.AddRetrying(status.Failure{Key: store.Key{Application: "billing", Topic: "orders", ID: fmt.Sprint(n)}}, time.Hour)
-	}
-	a, err := New(records, Options{Application: "billing"})
-	if err := errors.Join(err, w.Send(t.Context())); err != nil {
-		t.Fatal(err)
-	}
-	entries, _, err := a.Select(t.Context(), Selection{Status: Retrying})
-	if len(entries) != status.MaxFailures || !errors.Is(err, inspect.ErrIncomplete) {
-		t.Errorf("Select: got %d entries, %v, want the listed ones and ErrIncomplete", len(entries), err)
-	}
-	var errs []error
-	for _, err := range a.List(t.Context(), Selection{}) {
-		errs = append(errs, err)
-	}
-	if len(errs) != status.MaxFailures+1 || !errors.Is(errs[len(errs)-1], inspect.ErrIncomplete) {
-		t.Errorf("List: got %d results, %v, want the listed ones and ErrIncomplete", len(errs), errors.Join(errs...))
-	}
+	synctest.Test(t, func(t *testing.T) { // With fake time, a stall cannot use up the timeout of a store call.
+		records, _ := memstore.New(memstore.Options{})
+		w := status.NewWriter(records, "billing", store.NewOwner())
+		for n := range status.MaxFailures + 200 {
+			k := store.Key{Application: "billing", Topic: "orders", ID: fmt.Sprint(n)}
+			w.AddRetrying(status.Failure{Key: k}, time.Hour)
+		}
+		a, err := New(records, Options{Application: "billing"})
+		if err := errors.Join(err, w.Send(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		entries, _, err := a.Select(t.Context(), Selection{Status: Retrying})
+		if len(entries) != status.MaxFailures || !errors.Is(err, inspect.ErrIncomplete) {
+			t.Errorf("Select: got %d entries, %v, want the listed ones and ErrIncomplete", len(entries), err)
+		}
+		var errs []error
+		for _, err := range a.List(t.Context(), Selection{}) {
+			errs = append(errs, err)
+		}
+		if len(errs) != status.MaxFailures+1 || !errors.Is(errs[len(errs)-1], inspect.ErrIncomplete) {
+			t.Errorf("List: got %d results, %v, want the listed ones and ErrIncomplete", len(errs), errors.Join(errs...))
+		}
+	})
 }
