@@ -345,6 +345,14 @@ func (c *habitConsumer) hasRepublished(name string) bool {
 	return slices.ContainsFunc(slices.Concat(c.stored("%RETRY%"), c.stored("%DLQ%")), isClientsCopy)
 }
 
+// hasRetriedLocally reports whether the client has repeated a habit's message without the broker, as it does if its own
+// copy times out too. Such a retry has no delay level.
+func (c *habitConsumer) hasRetriedLocally(name string) bool {
+	runs, _ := c.orders[name].read()
+	isLocal := func(run string) bool { return strings.Contains(run, "retries: 1 delay:  [") }
+	return c.stalls.Count() > 0 && !c.ordered && slices.ContainsFunc(runs, isLocal)
+}
+
 func (c *habitConsumer) check(plain *habitConsumer) {
 	for _, name := range c.names {
 		e := c.expected(name)
@@ -360,7 +368,8 @@ func (c *habitConsumer) check(plain *habitConsumer) {
 			runs = runs[:both]
 			plainRuns = plainRuns[:both]
 		}
-		if habits[name].alter == nil && !slices.Equal(runs, plainRuns) && !c.hasRepublished(name) && !plain.hasRepublished(name) {
+		disturbed := c.hasRepublished(name) || plain.hasRepublished(name) || plain.hasRetriedLocally(name)
+		if habits[name].alter == nil && !slices.Equal(runs, plainRuns) && !disturbed {
 			c.t.Errorf("%s: %s: the callback got\n%s\nwant, as on the plain client,\n%s", c.name(), name, runs, plainRuns)
 		}
 	}
