@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/keycheck"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -28,22 +29,24 @@ func (s *counting) GetMetadata(ctx context.Context, groups []string) ([]store.Me
 }
 
 func TestTheKeySettingsOfManyTopicsAreReadTogether(t *testing.T) {
-	memory, err := memstore.New(memstore.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &counting{Store: memory}
-	newChecker(s, "keys", slog.Default()).Store().Claim(t.Context(), []store.Claim{{Key: store.Key{Topic: "t99"}}})
-	c := newChecker(s, "json:id", slog.Default())
-	var topics []string
-	for i := range 256 {
-		topics = append(topics, fmt.Sprint("t", i))
-	}
-	s.reads = 0
-	got := fmt.Sprint(c.Check(t.Context(), topics...))
-	if s.reads > 3 || !strings.HasPrefix(got, "topic t99:") || strings.Contains(got, "\n") {
-		t.Errorf("got %s after %d reads, want a conflict only for t99 after 3", got, s.reads)
-	}
+	synctest.Test(t, func(t *testing.T) { // With fake time, a stall cannot use up the timeout of Check.
+		memory, err := memstore.New(memstore.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := &counting{Store: memory}
+		newChecker(s, "keys", slog.Default()).Store().Claim(t.Context(), []store.Claim{{Key: store.Key{Topic: "t99"}}})
+		c := newChecker(s, "json:id", slog.Default())
+		var topics []string
+		for i := range 256 {
+			topics = append(topics, fmt.Sprint("t", i))
+		}
+		s.reads = 0
+		got := fmt.Sprint(c.Check(t.Context(), topics...))
+		if s.reads > 3 || !strings.HasPrefix(got, "topic t99:") || strings.Contains(got, "\n") {
+			t.Errorf("got %s after %d reads, want a conflict only for t99 after 3", got, s.reads)
+		}
+	})
 }
 
 func TestOnlyARecordOfABusinessKeyBlocksAnotherSetting(t *testing.T) {
