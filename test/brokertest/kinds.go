@@ -279,11 +279,21 @@ func fewWorkers(f *Fixture) int {
 func kindsArePaused(f *Fixture, b Broker) {
 	f.Options.Retries = manyRetries
 	var fixed atomic.Bool
-	handle := func(context.Context, Message, int) error { return failIf(!fixed.Load()) }
+	paused, markPaused := context.WithCancel(f.Context())
+	defer markPaused()
+	handle := func(_ context.Context, m Message, run int) error {
+		err := failIf(!fixed.Load())
+		// An ordered replay has only three runs on RocketMQ, so its last one must not come before the pause.
+		if f.Ordered && run == 2 && kindOf(m.Headers[IDHeader]) == Replayed {
+			<-paused.Done()
+		}
+		return err
+	}
 	k := StartKinds(f, b, fewWorkers(f), handle, "failed")
 	failed := k.SendKinds("failed")
 	f.awaitAtLeast(1, failed)
 	f.Must(k.consumer.Pause(f.Driver.Name(Orders)))
+	markPaused()
 	waiting := k.SendKinds("waiting")
 	f.AwaitMailRetry()
 	before := f.orderRuns()
