@@ -1,8 +1,12 @@
 package listener
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"math/rand/v2"
+	"strings"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
@@ -13,6 +17,9 @@ import (
 // DefaultKey derives a key from the message's ID and its original position on the broker. The key is unique
 // to each message and stays the same across redeliveries.
 //
+// The broker stores a transactional message again if its commit crosses a check-back. So the key of a message with a
+// TransactionId has no position: it consists of the ID, the original born time and a checksum of KEYS and the body.
+//
 // A message that is sent twice is processed twice, including when the client resends it after a timeout. To detect such
 // duplicates, configure a business key for the topic.
 func DefaultKey() *key.Extractor { return defaultKey }
@@ -20,10 +27,26 @@ func DefaultKey() *key.Extractor { return defaultKey }
 var defaultKey = key.Func(originKey)
 
 func originKey(m *key.Message) (string, error) {
-	if source, ok := m.Source.(*primitive.MessageExt); ok {
-		return rmq.OriginOf(source)
+	source, ok := m.Source.(*primitive.MessageExt)
+	if !ok {
+		return "", errors.New("listener: default key: not a RocketMQ message")
 	}
-	return "", errors.New("listener: default key: not a RocketMQ message")
+	origin, err := rmq.OriginOf(source)
+	if err != nil || source.TransactionId == "" {
+		return origin, err
+	}
+	born := origin[strings.LastIndex(origin, ":")+1:] // A replay has a new BornTimestamp, but keeps its origin.
+	return source.TransactionId + ":" + born + ":" + contentChecksum(source), nil
+}
+
+// contentChecksum distinguishes messages with the same ID and born time, which a producer sends if it copies or reuses
+// properties. Stores hold the result, so it must never change.
+func contentChecksum(m *primitive.MessageExt) string {
+	keys := m.GetKeys()
+	hash := sha256.New()
+	hash.Write(append(binary.BigEndian.AppendUint64(nil, uint64(len(keys))), keys...))
+	hash.Write(m.Body)
+	return hex.EncodeToString(hash.Sum(nil)[:16])
 }
 
 // messageNumber returns an ID that all deliveries of one message share. A key's dead record stores it, and blocks

@@ -1,6 +1,8 @@
 package listener_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -64,6 +66,78 @@ func TestDefaultKeyIsOriginalPositionAndID(t *testing.T) {
 	}
 	if len(numbers) != 9 {
 		t.Errorf("got %d numbers, want one for each message, however often it comes", len(numbers))
+	}
+}
+
+// transactional returns a transactional message as it is first delivered.
+func transactional(id, keys, body string) *primitive.MessageExt {
+	m := message(body, "UNIQ_KEY", id, "KEYS", keys)
+	m.TransactionId = id
+	m.OffsetMsgId = "O1"
+	m.BornTimestamp = 7
+	return m
+}
+
+func TestDefaultKeyOfATransactionalMessageOmitsItsPosition(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t, listener.Options{Key: listener.DefaultKey()})
+	keyOf := func(m *primitive.MessageExt) string {
+		d, err := core.DeliveryOf(r, m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return d.Key.ID
+	}
+	stored := func(retries int32, born int64, pairs ...string) *primitive.MessageExt {
+		m := transactional("U1", "A", "BC")
+		m.OffsetMsgId = "O2"
+		m.ReconsumeTimes = retries
+		m.BornTimestamp = born
+		for i := 0; i < len(pairs); i += 2 {
+			m.WithProperty(pairs[i], pairs[i+1])
+		}
+		return m
+	}
+	replayed := stored(1, 99, "DEDUP_ORIGIN", "O1:U1:7", "DEDUP_TRANSACTIONAL", "true")
+	replayed.TransactionId = ""
+	first := keyOf(transactional("U1", "A", "BC"))
+	for name, c := range map[string]struct {
+		msg  *primitive.MessageExt
+		same bool
+	}{
+		"committed again after a check-back":  {stored(0, 7), true},
+		"the broker's retry":                  {stored(1, 7, "ORIGIN_MESSAGE_ID", "O1"), true},
+		"a replay with a new born time":       {replayed, true},
+		"sent again later":                    {stored(0, 8), false},
+		"properties copied from a redelivery": {stored(0, 8, "DEDUP_ORIGIN", "O1:U1:7"), false},
+		"another ID":                          {transactional("U2", "A", "BC"), false},
+		"other keys":                          {transactional("U1", "Z", "BC"), false},
+		"another body":                        {transactional("U1", "A", "BZ"), false},
+		"a byte moved from body to keys":      {transactional("U1", "AB", "C"), false},
+	} {
+		if got := keyOf(c.msg); (got == first) != c.same {
+			t.Errorf("%s: got %q after %q, want the same key: %v", name, got, first, c.same)
+		}
+	}
+}
+
+func BenchmarkDefaultKey(b *testing.B) {
+	for _, size := range []int{200, 6 << 10} {
+		for _, kind := range []string{"plain", "transactional"} {
+			m := transactional(strings.Repeat("A", 32), "order-1", strings.Repeat("x", size))
+			if kind == "plain" {
+				m.TransactionId = ""
+			}
+			b.Run(fmt.Sprint(kind, "/", size), func(b *testing.B) {
+				fields := &key.Message{Source: m}
+				b.ReportAllocs()
+				for b.Loop() {
+					if _, err := listener.DefaultKey().Extract(fields); err != nil {
+						b.Fatal(err)
+					}
+				}
+			})
+		}
 	}
 }
 

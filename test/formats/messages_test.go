@@ -42,7 +42,28 @@ func TestARetryOnRocketMQIsReadInEveryVersion(t *testing.T) {
 	})(ctx, m)
 	must(t, err)
 	expect(t, "property, body and transaction ID", got, "[value zstd of the body unique ]")
-	expect(t, "key", []string{event.Key.Topic, event.Key.Tag, event.Key.ID}, "[%DLQ%shipping orders/paid offset:unique:born]")
+	expect(t, "key", []string{event.Key.Topic, event.Key.Tag, event.Key.ID},
+		"[%DLQ%shipping orders/paid unique:born:6e140e962b4c4628afadc68bea3b6942]")
+}
+
+// The checksum is the first half of the SHA-256 of the length of KEYS (8 bytes, big-endian), KEYS and the body.
+func TestTheDefaultKeyOnRocketMQIsTheSameInEveryVersion(t *testing.T) {
+	t.Parallel()
+	const id = "C0A80000000000000000000000000001"
+	retry := order("A1")
+	retry.ReconsumeTimes = 1
+	retry.WithProperty("DEDUP_ORIGIN", "offset:unique:born")
+	transactional := order("A1")
+	transactional.TransactionId = id
+	for want, m := range map[string]*primitive.MessageExt{
+		"7F00000100002A9F0000000000000001:" + id + ":loyw3v28": order("A1"),
+		"offset:unique:born":                              retry,
+		id + ":loyw3v28:7f9b4add93f1b7707665779b0d722149": transactional,
+	} {
+		got, err := listener.DefaultKey().Extract(&key.Message{Source: m})
+		must(t, err)
+		expect(t, "key", got, want)
+	}
 }
 
 // Records name a message by its number, to count its attempts and to recognize its dead letter.

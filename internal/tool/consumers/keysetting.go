@@ -71,6 +71,7 @@ const (
 	kafkaDefault = `-?\d+@-?\d+@-?\w+@[0-9a-f]{8}`
 
 	// A group can change its protocol, so this matches the default keys of both the remoting protocol and gRPC.
+	// The second form is also that of a transactional message.
 	rocketMQDefault = `[0-9A-Fa-f]{16,}:.*:-?\w+|.*:[0-9a-f]{32}`
 )
 

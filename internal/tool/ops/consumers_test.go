@@ -112,7 +112,7 @@ func TestAKeyWithoutARecordMustFitSomeCurrentKeySetting(t *testing.T) {
 		},
 		"RocketMQ's default key": {
 			broker: status.RocketMQ, running: orDefault, rejected: []string{"A", "urn:a:b"},
-			accepted: []string{hash[:32] + "::mf3k2", grpcmsg.DefaultKey("01AB", nil)},
+			accepted: []string{hash[:32] + "::mf3k2", "order-1:mf3k2:" + hash[:32], grpcmsg.DefaultKey("01AB", nil)},
 		},
 		"a tombstone": {
 			broker: status.Kafka, running: v2, accepted: []string{"0@7@mf3k2@0000abcd"}, rejected: []string{"A"},

@@ -9,7 +9,7 @@ import (
 )
 
 // OriginOf returns a string that identifies the message as it was first stored, and that all its retries share. It
-// is the default business key.
+// ends with the born time, and is the default key of a message without a transaction ID.
 func OriginOf(m *primitive.MessageExt) (string, error) {
 	first := m.OffsetMsgId
 	unique := m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)
@@ -96,7 +96,7 @@ func isRetryOrDeadLetterQueue(q *primitive.MessageQueue) bool {
 }
 
 // StoredNumber hashes m's original storage position and message ID, so that a replay can find m by this
-// number. It equals the hash of m's default key, but avoids building that string for a first delivery.
+// number. It equals the hash of m's origin, but avoids building that string for a first delivery.
 func StoredNumber(m *primitive.MessageExt) uint64 {
 	if IsSentBack(m) {
 		origin, _ := OriginOf(m) // Without a position it is "", and MaxAttempts then counts per key.
