@@ -325,7 +325,7 @@ func (c *Cluster) Send(t brokertest.Topic, messages ...brokertest.Message) {
 		body := m.Body
 		sysFlag := 0
 		if len(body) > 4<<20 || m.Kind == brokertest.Compressed {
-			body = c.compress(body)
+			body = c.Compress(body)
 			sysFlag = primitive.FlagCompressed
 		}
 		switch m.Kind {
@@ -334,7 +334,7 @@ func (c *Cluster) Send(t brokertest.Topic, messages ...brokertest.Message) {
 			ends[m.Queue] = c.SendRaw(c.Name(t), m.Queue, sysFlag, body, properties)
 			continue
 		case brokertest.Transactional:
-			c.sendInTransaction(c.Name(t), m.Queue, body, properties)
+			c.SendHalf(c.Name(t), m.Queue, sysFlag, body, properties)()
 			continue
 		case brokertest.Batched:
 			entry := primitive.NewMessage(c.Name(t), body)
@@ -356,7 +356,8 @@ func (c *Cluster) Send(t brokertest.Topic, messages ...brokertest.Message) {
 	}
 }
 
-func (c *Cluster) compress(body []byte) []byte {
+// Compress returns the zlib form of a body.
+func (c *Cluster) Compress(body []byte) []byte {
 	var packed bytes.Buffer
 	w := zlib.NewWriter(&packed)
 	_, _ = w.Write(body) // a buffer takes everything
@@ -373,21 +374,24 @@ func (c *Cluster) SendRaw(topic string, queue, sysFlag int, body []byte, propert
 	return offset + 1
 }
 
-// sendInTransaction sends a half message, and commits it.
-func (c *Cluster) sendInTransaction(topic string, queue int, body []byte, properties Fields) {
+// SendHalf sends a half message. Each call of commit publishes it, as when a commit crosses a check-back.
+func (c *Cluster) SendHalf(topic string, queue, sysFlag int, body []byte, properties Fields) (commit func()) {
 	c.Helper()
 	properties[primitive.PropertyTransactionPrepared] = "true"
 	properties[primitive.PropertyProducerGroup] = "tests"
 	half := c.send(topic, queue, body, Fields{
-		"sysFlag": strconv.Itoa(primitive.TransactionPreparedType), "properties": withID(properties),
+		"sysFlag": strconv.Itoa(sysFlag | primitive.TransactionPreparedType), "properties": withID(properties),
 	})
 	id, err := primitive.UnmarshalMsgID([]byte(half["msgId"]))
 	c.Must(err)
-	c.Ask(c.Masters[c.Broker], remoting.EndTransaction, Fields{
-		"producerGroup": "tests", "topic": topic, "tranStateTableOffset": half["queueOffset"], "msgId": half["msgId"],
-		"commitLogOffset":  strconv.FormatInt(id.Offset, 10),
-		"commitOrRollback": strconv.Itoa(primitive.TransactionCommitType),
-	}, "")
+	return func() {
+		c.Helper()
+		c.Ask(c.Masters[c.Broker], remoting.EndTransaction, Fields{
+			"producerGroup": "tests", "topic": topic, "tranStateTableOffset": half["queueOffset"], "msgId": half["msgId"],
+			"commitLogOffset":  strconv.FormatInt(id.Offset, 10),
+			"commitOrRollback": strconv.Itoa(primitive.TransactionCommitType),
+		}, "")
+	}
 }
 
 // send sends a body with the usual fields and some more, and returns the fields of the response.

@@ -104,9 +104,12 @@ type driver struct {
 	selector    consumer.MessageSelector // likewise
 	more        []consumer.Option        // likewise
 	change      func(*listener.Options)
+	handle      func(context.Context, *primitive.MessageExt) error // replaces the fixture's handler
 	orderly     bool
 	fromFirst   bool
 	owner       clientOwner
+
+	auditAccount sync.Once // A broker rejects an account that exists.
 }
 
 // clientOwner says who creates the push consumer.
@@ -195,6 +198,9 @@ func (d *driver) Start(s store.Store, o brokertest.Options, h brokertest.Handler
 			Body: m.Body, Headers: m.GetProperties(), ID: m.MsgId, TransactionID: m.TransactionId,
 		})
 	}
+	if d.handle != nil {
+		handle = d.handle
+	}
 	if err := c.Subscribe(d.Group, d.selector, l.Each(handle)); err != nil {
 		return nil, err
 	}
@@ -243,7 +249,9 @@ type member struct {
 func (m member) Stop() error { return m.stop() }
 
 // AllowAudits gives later consumers and operators the permissions that an audit needs.
-func (d *driver) AllowAudits() { d.credentials = d.account(withToolsGroup) }
+func (d *driver) AllowAudits() {
+	d.auditAccount.Do(func() { d.credentials = d.account(withToolsGroup) })
+}
 
 func (d *driver) Operator(s store.Store, o brokertest.Options) brokertest.Operator {
 	l, err := d.listener(s, o)
