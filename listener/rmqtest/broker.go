@@ -28,8 +28,8 @@ type Broker struct {
 	groups    map[string]*group
 	producers map[string]map[string]*conn // by group and client id
 	locks     map[lockedQueue]lock
-	halves    map[int64]*half // open transactions, by the log offset of each stored copy of the half message
-	delivered []Delivery      // the latest ones, oldest first
+	halves    map[int64]*message // the open copy of each half message, by its log offset
+	delivered []Delivery         // the latest ones, oldest first
 }
 
 // New starts a broker. Close it when it is no longer needed.
@@ -55,7 +55,7 @@ func New(o Options) (*Broker, error) {
 		groups:    map[string]*group{},
 		producers: map[string]map[string]*conn{},
 		locks:     map[lockedQueue]lock{},
-		halves:    map[int64]*half{},
+		halves:    map[int64]*message{},
 	}
 	b.work.Go(b.accept)
 	b.work.Go(func() { b.scheduler.run(b.done) })

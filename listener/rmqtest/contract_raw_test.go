@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
@@ -91,6 +93,32 @@ func (s *contractEnv) beat() {
 		}},
 	}}}
 	s.say("heartbeat: code %d", dialTo(s.t, s.broker).ask(rmqtest.Heartbeat, nil, asJSON(s.t, beat)).Code)
+}
+
+// playLateCommits always commits the copy before the one that the broker has last asked about.
+func playLateCommits(s *contractEnv) {
+	producer := dialTo(s.t, s.broker)
+	producer.ask(rmqtest.Heartbeat, nil, asJSON(s.t, map[string]any{
+		"clientID": "127.0.0.1@" + s.group, "producerDataSet": []any{map[string]string{"groupName": s.group}},
+	}))
+	half := s.about("producerGroup", s.group, "defaultTopic", "TBW102", "defaultTopicQueueNums", "1", "sysFlag", "4",
+		"flag", "0", "bornTimestamp", fmt.Sprint(time.Now().UnixMilli()), "properties",
+		"TRAN_MSG\x01true\x02PGROUP\x01"+s.group+"\x02UNIQ_KEY\x01U-1\x02TRANSACTION_CHECK_TIMES\x0111\x02")
+	s.say("send: code %d", s.ask(rmqtest.SendMessage, half, []byte("body")).Code)
+	var previous map[string]string
+	for published := range int64(4) {
+		check := producer.read()
+		m := primitive.DecodeMessage(check.Body)[0]
+		s.say("check %s, of a new copy: %t", m.GetProperty(primitive.PropertyTranscationCheckTimes),
+			check.ExtFields["commitLogOffset"] != previous["commitLogOffset"])
+		if previous != nil {
+			end := s.about("producerGroup", s.group, "commitOrRollback", "8", "fromTransactionCheck", "true", "msgId", "U-1",
+				"commitLogOffset", previous["commitLogOffset"], "tranStateTableOffset", previous["tranStateTableOffset"])
+			s.say("late commit: code %d", s.ask(rmqtest.EndTransaction, end, nil).Code)
+		}
+		wait.Until(s.t, "each commit publishes", func() bool { return s.offset(remoting.MaxOffset) == published })
+		previous = check.ExtFields
+	}
 }
 
 func playPulls(s *contractEnv) {

@@ -34,6 +34,7 @@ var scenarios = []scenario{
 	{"retries and the dead letter", 1, playRetries, ""},
 	{"straight to the dead letters", 1, playRejected, ""},
 	{"transactions", 1, playTransactions, ""},
+	{"late commits", 1, playLateCommits, ""},
 	{"restart of a consumer", 1, playRestart, "Shutdown"},
 	{"first start of a group", 1, playFirstStart, ""},
 	{"rebalance", 4, playRebalance, "Shutdown"},

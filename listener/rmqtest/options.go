@@ -26,7 +26,8 @@ type Options struct {
 
 	// CheckAfter is how long the broker waits for a transaction to end before it checks back with the producer, and the
 	// interval between checks. The default is 200ms. The message is dropped when its property
-	// TRANSACTION_CHECK_TIMES, which counts the checks, has reached 15.
+	// TRANSACTION_CHECK_TIMES, which counts the checks, has reached 15. A commit that arrives after the next check
+	// publishes the message but does not end the checks, so a slow producer causes duplicates.
 	CheckAfter time.Duration
 
 	// Only the tests of this package set the following fields.

@@ -1,19 +1,13 @@
 package rmqtest
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/remoting"
 )
-
-// half is a transactional message that is neither committed nor rolled back yet.
-type half struct {
-	copies   []*message // the message as sent, and one more copy for each check-back
-	producer string     // the producer group
-	checks   int        // the count of check-backs, which starts at the producer's value
-}
 
 // maxChecks is the count of check-backs at which the broker drops the message of an open transaction.
 const maxChecks = 15
@@ -29,33 +23,19 @@ func (b *Broker) putHalf(m *message) (*message, error) {
 		return nil, err
 	}
 	b.log.ensure(halfTopic, 1)
-	h := &half{producer: m.properties.get(propProducer)}
-	h.checks, _ = strconv.Atoi(m.properties.get(propChecks)) // Most messages have no count.
-	e := b.appendHalf(h, *m)
-	b.scheduler.after(b.o.CheckAfter, func() { b.askProducer(h) })
-	return e, nil
+	return b.appendHalf(*m, 0), nil
 }
 
-func (b *Broker) appendHalf(h *half, m message) *message {
+// appendHalf stores an open copy of a half message, and schedules a check-back for it. turn selects the producer.
+func (b *Broker) appendHalf(m message, turn int) *message {
 	e := b.log.append(m)
-	h.copies = append(h.copies, e)
-	b.halves[e.logOffset] = h
+	b.halves[e.logOffset] = e
+	b.scheduler.after(b.o.CheckAfter, func() { b.askProducer(e, turn+1) })
 	return e
 }
 
-func (h *half) copy(logOffset int64) *message {
-	i := slices.IndexFunc(h.copies, func(e *message) bool { return e.logOffset == logOffset })
-	return h.copies[i]
-}
-
-func (b *Broker) forgetHalf(h *half) {
-	for _, e := range h.copies {
-		delete(b.halves, e.logOffset)
-	}
-}
-
-// onEndTransaction commits or rolls back a half message. It does nothing if the producer reports the outcome as
-// unknown.
+// onEndTransaction commits or rolls back one copy of a half message. Each commit publishes the message, even if that
+// copy is no longer open. It does nothing if the producer reports the outcome as unknown.
 func (b *Broker) onEndTransaction(r *request) *remoting.Command {
 	offset := r.number("commitLogOffset")
 	outcome := r.number("commitOrRollback")
@@ -65,22 +45,22 @@ func (b *Broker) onEndTransaction(r *request) *remoting.Command {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	h := b.halves[offset]
+	h := cmp.Or(b.halves[offset], b.log.at(offset))
 	switch {
 	case outcome&transactionAny == 0:
 		return succeed(nil, nil)
-	case h == nil:
+	case h == nil || h.topic != halfTopic:
 		return reject(remoting.SystemError, "Find prepared transaction message failed")
-	case h.producer != r.text("producerGroup"):
+	case h.properties.get(propProducer) != r.text("producerGroup"):
 		return reject(remoting.SystemError, "The producer group wrong")
-	case h.copy(offset).queueOffset != queueOffset:
+	case h.queueOffset != queueOffset:
 		return reject(remoting.SystemError, "The transaction state table offset wrong")
 	}
-	b.forgetHalf(h)
+	delete(b.halves, offset)
 	if outcome != commitType {
 		return succeed(nil, nil)
 	}
-	m := *h.copy(offset)
+	m := *h
 	m.moveBack()
 	m.sysFlag |= commitType
 	m.prepared = offset
@@ -90,29 +70,27 @@ func (b *Broker) onEndTransaction(r *request) *remoting.Command {
 	return succeed(nil, nil)
 }
 
-// askProducer sends a check-back for an open transaction to one producer of its group, and schedules the next
-// check-back. The producer responds with an EndTransaction request.
-func (b *Broker) askProducer(h *half) {
+// askProducer replaces an open copy of a half message with a new one, and asks one producer of its group about that.
+// The producer responds with an EndTransaction request.
+func (b *Broker) askProducer(h *message, turn int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.halves[h.copies[0].logOffset] != h {
-		return // the transaction has ended
-	}
-	clients := b.producers[h.producer]
-	if h.checks >= maxChecks {
-		b.forgetHalf(h)
+	checks, _ := strconv.Atoi(h.properties.get(propChecks)) // Most messages have no count at first.
+	if b.halves[h.logOffset] == nil || checks >= maxChecks {
+		delete(b.halves, h.logOffset)
 		return
 	}
-	b.scheduler.after(b.o.CheckAfter, func() { b.askProducer(h) })
-	if len(clients) == 0 {
-		return // this attempt does not count: producers register about a second after they start
+	clients := b.producers[h.properties.get(propProducer)]
+	if len(clients) == 0 { // This attempt does not count: producers register about a second after they start.
+		b.scheduler.after(b.o.CheckAfter, func() { b.askProducer(h, turn) })
+		return
 	}
-	m := *h.copies[0]
-	h.checks++
-	m.properties = m.properties.with(propChecks, decimal(int64(h.checks)))
+	delete(b.halves, h.logOffset)
+	m := *h
+	m.properties = m.properties.with(propChecks, decimal(int64(checks+1)))
 	ids := slices.Sorted(maps.Keys(clients))
-	producer := clients[ids[len(h.copies)%len(ids)]]
-	request := checkRequest(*b.appendHalf(h, m))
+	producer := clients[ids[turn%len(ids)]]
+	request := checkRequest(*b.appendHalf(m, turn))
 	b.work.Go(func() { producer.send(request) })
 }
 

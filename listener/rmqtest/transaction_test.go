@@ -2,7 +2,7 @@ package rmqtest_test
 
 import (
 	"encoding/json"
-	"sync"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -17,23 +17,22 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/rmqtest"
 )
 
-// bank decides transactions: by the key at first, later by later.
+// bank decides transactions by their key. On a check-back, it replaces "unknown" with later.
 type bank struct {
 	first  map[string]primitive.LocalTransactionState
 	later  primitive.LocalTransactionState
 	checks atomic.Int64
-
-	sending sync.Mutex // A test holds it so that no check-back response overtakes the first decision.
 }
 
 func (k *bank) ExecuteLocalTransaction(m *primitive.Message) primitive.LocalTransactionState {
 	return k.first[m.GetKeys()]
 }
 
-func (k *bank) CheckLocalTransaction(*primitive.MessageExt) primitive.LocalTransactionState {
-	k.sending.Lock()
-	defer k.sending.Unlock()
+func (k *bank) CheckLocalTransaction(m *primitive.MessageExt) primitive.LocalTransactionState {
 	k.checks.Add(1)
+	if first := k.first[m.GetKeys()]; first != rmq.TxUnknown {
+		return first
+	}
 	return k.later
 }
 
@@ -55,7 +54,6 @@ func TestTransactionsAreCommittedRolledBackAndCheckedBack(t *testing.T) {
 	}
 	t.Cleanup(func() { pushtest.Shutdown(p) })
 	ids := map[string]string{}
-	k.sending.Lock()
 	for key := range k.first {
 		sent, err := p.SendMessageInTransaction(t.Context(), message("orders", key, key))
 		if err != nil {
@@ -63,9 +61,8 @@ func TestTransactionsAreCommittedRolledBackAndCheckedBack(t *testing.T) {
 		}
 		ids[key] = sent.MsgID
 	}
-	k.sending.Unlock()
 	in := newInbox()
-	consume(t, b, "billing", "orders", in.accept)
+	consume(t, b, "billing", "orders", firstCopies(in.accept))
 	for _, m := range in.take(t, 2) {
 		key := m.GetKeys()
 		if key == "rolled back" || m.MsgId != ids[key] || m.TransactionId != ids[key] || string(m.Body) != key {
@@ -74,8 +71,8 @@ func TestTransactionsAreCommittedRolledBackAndCheckedBack(t *testing.T) {
 		if m.PreparedTransactionOffset == m.CommitLogOffset || m.GetProperty(primitive.PropertyRealTopic) != "orders" {
 			t.Errorf("got %v, want the position of its half message", m)
 		}
-		if checks := m.GetProperty(primitive.PropertyTranscationCheckTimes); (checks != "") != (key == "unknown") {
-			t.Errorf("%s: got %q checks", key, checks)
+		if key == "unknown" && m.GetProperty(primitive.PropertyTranscationCheckTimes) == "" {
+			t.Errorf("%s: got no count of checks", key)
 		}
 	}
 	if k.checks.Load() == 0 {
@@ -114,14 +111,13 @@ func TestProducerIsAskedFifteenTimesAtMost(t *testing.T) {
 	}
 	end := fields("commitLogOffset", last.ExtFields["commitLogOffset"], "commitOrRollback", "8",
 		"tranStateTableOffset", last.ExtFields["tranStateTableOffset"], "producerGroup", "bank")
-	wait.Until(t, "the message is given up", func() bool {
-		return c.ask(rmqtest.EndTransaction, fields("commitLogOffset", end["commitLogOffset"], "commitOrRollback", "12",
-			"tranStateTableOffset", "77", "producerGroup", "bank"), nil).Remark == "Find prepared transaction message failed"
-	})
-	if resp := c.ask(rmqtest.EndTransaction, end, nil); resp.Code != 1 {
-		t.Errorf("got %+v, want a rejection", resp)
+	// Another message's check-back is due after the 16th would have been.
+	half["properties"] = strings.Replace(half["properties"], "U-1", "U-2", 1)
+	c.writeRequest(rmqtest.SendMessage, half, []byte("body"), remoting.IsOneWay)
+	if frame := c.read(); frame.ExtFields["transactionId"] != "U-2" {
+		t.Errorf("got %+v, want a question about the second message", frame)
 	}
-	if d := offset(t, b, remoting.MaxOffset); d != 0 {
-		t.Errorf("got %d messages in the queue, want none", d)
+	if resp := c.ask(rmqtest.EndTransaction, end, nil); resp.Code != 0 || offset(t, b, remoting.MaxOffset) != 1 {
+		t.Errorf("got %+v, want the late commit to publish the message", resp)
 	}
 }
