@@ -217,6 +217,7 @@ func (l *base) sharedSettings() rmq.Settings {
 	s := rmq.Settings{
 		Group: l.group, Namespace: l.options.Namespace, Application: l.core.Rules.Options.Application,
 		Orderly: l.options.orderly, Store: l.store, Log: l.core.Log, Health: l.core.Health, Keys: l.core.Keys,
+		OnStop: l.core.Lifecycle.OnStop,
 	}
 	for _, t := range l.options.Topics {
 		s.Topics = append(s.Topics, t.Name)

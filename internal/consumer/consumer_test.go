@@ -336,6 +336,18 @@ func TestProcessEachHandsBackDuplicatesWithinTheBatch(t *testing.T) {
 	}
 }
 
+func TestDrainAndCloseRunWhatOnStopHasRegistered(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, consumer.Options{})
+	calls := 0
+	f.Lifecycle.OnStop(func() { calls++ })
+	for i, stop := range []func() error{func() error { return f.Lifecycle.Drain(t.Context(), nil) }, f.Lifecycle.Close} {
+		if err := stop(); err != nil || calls != i+1 {
+			t.Errorf("got %v and %d calls, want %d", err, calls, i+1)
+		}
+	}
+}
+
 // probe returns the status code of a request for path.
 func probe(h http.Handler, path string) int {
 	w := httptest.NewRecorder()

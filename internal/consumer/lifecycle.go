@@ -36,7 +36,8 @@ type Lifecycle struct {
 	mu      sync.Mutex // guards the fields below
 	closed  bool
 	cancels map[context.Context]context.CancelFunc // the contexts that Close ends
-	err     error                                  // the result of the run launched by Start
+	onStop  []func()
+	err     error // the result of the run launched by Start
 }
 
 func (c *Consumer[M]) newLifecycle() *Lifecycle {
@@ -92,6 +93,7 @@ func (l *Lifecycle) Drain(ctx context.Context, running func() int, idle ...<-cha
 	l.guard.StopWaiting()
 	l.pauses.Stop()
 	defer l.drained()
+	defer l.callOnStop()
 	for _, done := range idle {
 		select {
 		case <-done:
@@ -200,9 +202,26 @@ func (l *Lifecycle) Close() error {
 	}
 	l.mu.Unlock()
 	l.runs.Wait()
+	l.callOnStop()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.err
+}
+
+// OnStop registers a function that each call of Drain or Close runs before it returns.
+func (l *Lifecycle) OnStop(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.onStop = append(l.onStop, f)
+}
+
+func (l *Lifecycle) callOnStop() {
+	l.mu.Lock()
+	functions := l.onStop
+	l.mu.Unlock()
+	for _, f := range functions {
+		f()
+	}
 }
 
 func isClosed(c <-chan struct{}) bool {

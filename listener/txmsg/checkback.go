@@ -2,9 +2,11 @@ package txmsg
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
@@ -16,16 +18,49 @@ import (
 )
 
 const (
-	// checkTimeout limits the store lookup for one check-back, because the client handles check-backs one at a time.
-	checkTimeout = 3 * time.Second
-	// If a lookup takes slowFailure to fail, the store is not asked for skipTime. The client would otherwise queue
-	// check-backs during an outage, and the broker would publish a message once for each of them afterward. A lookup that
-	// fails sooner builds no queue, and the next key may be on a healthy shard.
+	checkTimeout = 3 * time.Second  // limits one lookup
+	warnAfter    = 15 * time.Minute // how long a transaction's outcome may be unknown without a warning
+
+	// If a lookup takes slowFailure to fail, check-backs that cannot be postponed skip the store for skipTime, so that
+	// they do not pile up during an outage. A lookup that fails sooner builds no queue, and the next key may be on a
+	// healthy shard.
 	slowFailure = 100 * time.Millisecond
 	skipTime    = 5 * time.Second
-	// warnAfter is how long a transaction's outcome may be unknown without a warning.
-	warnAfter = 15 * time.Minute
 )
+
+// question is a check-back, without the body of its message.
+type question struct {
+	id           txID
+	message      digest
+	msgID, topic string
+	born         int64 // in Unix milliseconds
+}
+
+// digest identifies one message of one transaction.
+type digest [16]byte
+
+func newQuestion(id txID, m *primitive.MessageExt) question {
+	// The messages of a transaction share their ID if the handler has copied it from the consumed message.
+	hash := sha256.New()
+	for _, part := range []string{m.GetProperty(rmq.TxProperty), m.MsgId, m.Topic, m.GetTags(), m.GetKeys()} {
+		hash.Write([]byte(part + "\x01")) // None of them can contain this byte.
+	}
+	hash.Write(m.Body)
+	return question{id: id, message: digest(hash.Sum(nil)), msgID: m.MsgId, topic: m.Topic, born: m.BornTimestamp}
+}
+
+// hasChecksLeft reports whether the broker is sure to ask about m many more times. It is if it counts up from
+// firstCheckCount, and has not reached zero. A broker that ignores our count leaves it unchanged, or starts at one.
+func hasChecksLeft(m *primitive.MessageExt) bool {
+	count := m.GetProperty(primitive.PropertyTranscationCheckTimes)
+	return strings.HasPrefix(count, "-") && count != firstCheckCount
+}
+
+// weight returns how many entries q counts for in the queue, so that long keys cannot inflate it.
+func (q question) weight() int {
+	k := q.id.key
+	return 1 + (len(k.Application)+len(k.Topic)+len(k.Tag)+len(k.ID)+len(q.msgID)+len(q.topic))/256
+}
 
 // CheckLocalTransaction reports the outcome of a message's transaction to the broker. The producer calls it when the
 // broker checks back; do not call it yourself. The outcome depends on the business key's record:
@@ -35,8 +70,8 @@ const (
 //   - anything else: unknown, and the broker checks again later. The transaction may still be running. If it was rolled
 //     back, the next attempt completes the key.
 //
-// The outcome is also unknown if the store fails, for five seconds after a slow failure, or if no Publisher of this
-// application sent the message.
+// The outcome is also unknown if the store fails, if a backlog has postponed the lookup, if this Publisher has just
+// committed the message, or if no Publisher of this application sent it.
 func (p *Publisher) CheckLocalTransaction(m *primitive.MessageExt) primitive.LocalTransactionState {
 	text := m.GetProperty(rmq.TxProperty)
 	if text == rmq.TxProbe {
@@ -47,30 +82,48 @@ func (p *Publisher) CheckLocalTransaction(m *primitive.MessageExt) primitive.Loc
 		err = fmt.Errorf("the message belongs to application %q, not %q: use one producer group per application",
 			id.key.Application, p.settings.Application)
 	}
+	q := newQuestion(id, m)
 	if err != nil {
-		p.warn(m, "the broker asks about a message from a different sender", errortext.Attr("error", err))
+		p.warn(q, "the broker asks about a message from a different sender", errortext.Attr("error", err))
 		return rmq.TxUnknown
 	}
-	outcome, err := p.lookUpOutcome(id)
-	if err != nil {
-		p.warn(m, "cannot determine a transaction's outcome; the broker will check again", errortext.Attr("error", err))
+	if hasChecksLeft(m) {
+		return stateOf(p.answers.get(q))
 	}
-	// Age is no reason to roll back: the commit may be waiting for a standby, or the record may be in another database.
-	if outcome == dedup.TxUnknown && time.Since(time.UnixMilli(m.BornTimestamp)) >= warnAfter {
-		p.warn(m, "a message is still unpublished after 15 minutes, because the outcome of its transaction is "+
-			"unknown: see docs/transactions.md#when-a-message-stays-unpublished",
-			slog.String("key", errortext.Cut(id.key.String())))
+	// This may be the message's last chance, so wait for the store, even if that causes duplicates.
+	if failed := p.lookupFailed.Load(); failed != nil && time.Since(*failed) < skipTime {
+		return rmq.TxUnknown
+	}
+	started := time.Now()
+	outcome, err := p.lookUp(context.Background(), q)
+	if err != nil && time.Since(started) >= slowFailure {
+		p.lookupFailed.Store(new(time.Now()))
 	}
 	return stateOf(outcome)
 }
 
-// lookUpOutcome reads from the store how a transaction ended. With an error it returns TxUnknown. It recovers from
-// panics, which would otherwise stop the client from handling any further check-backs.
-func (p *Publisher) lookUpOutcome(id txID) (outcome dedup.TxEnd, err error) {
-	if failed := p.lookupFailed.Load(); failed != nil && time.Since(*failed) < skipTime {
-		return dedup.TxUnknown, nil
+// lookUp calls readOutcome, and logs its problems unless ctx was canceled.
+func (p *Publisher) lookUp(ctx context.Context, q question) (dedup.TxEnd, error) {
+	outcome, err := p.readOutcome(ctx, q.id)
+	if ctx.Err() != nil {
+		return outcome, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
+	if err != nil {
+		p.warn(q, "cannot determine a transaction's outcome; the broker will check again", errortext.Attr("error", err))
+	}
+	// Age is no reason to roll back: the commit may be waiting for a standby, or the record may be in another database.
+	if outcome == dedup.TxUnknown && time.Since(time.UnixMilli(q.born)) >= warnAfter {
+		p.warn(q, "a message is still unpublished after 15 minutes, because the outcome of its transaction is "+
+			"unknown: see docs/transactions.md#when-a-message-stays-unpublished",
+			slog.String("key", errortext.Cut(q.id.key.String())))
+	}
+	return outcome, err
+}
+
+// readOutcome reads from the store how a transaction ended. With an error it returns TxUnknown. It recovers from
+// panics, which would otherwise end the process, or stop the client from handling any further check-backs.
+func (p *Publisher) readOutcome(ctx context.Context, id txID) (outcome dedup.TxEnd, err error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	defer func() {
 		if v := recover(); v != nil {
@@ -78,15 +131,11 @@ func (p *Publisher) lookUpOutcome(id txID) (outcome dedup.TxEnd, err error) {
 			err = &dedup.PanicError{Value: v}
 		}
 	}()
-	started := time.Now()
 	record, err := p.settings.Store.Get(ctx, id.key)
 	switch {
 	case errors.Is(err, store.ErrNoRecord):
 		return dedup.TxUnknown, nil
 	case err != nil:
-		if time.Since(started) >= slowFailure {
-			p.lookupFailed.Store(new(time.Now()))
-		}
 		return dedup.TxUnknown, err
 	case record.Status != store.StatusDone:
 		return dedup.TxUnknown, nil
@@ -97,8 +146,8 @@ func (p *Publisher) lookUpOutcome(id txID) (outcome dedup.TxEnd, err error) {
 }
 
 // warn logs a line about a check-back. The rate is limited, because the broker repeats each one thousands of times.
-func (p *Publisher) warn(m *primitive.MessageExt, text string, detail slog.Attr) {
-	attrs, allowed := p.warnings.Allow(text, slog.String("msgId", m.MsgId), slog.String("topic", m.Topic),
+func (p *Publisher) warn(q question, text string, detail slog.Attr) {
+	attrs, allowed := p.warnings.Allow(text, slog.String("msgId", q.msgID), slog.String("topic", q.topic),
 		slog.String("consumerGroup", p.settings.Group), detail)
 	if allowed {
 		p.settings.Log.LogAttrs(context.Background(), slog.LevelWarn, "dedup: "+text, attrs...)

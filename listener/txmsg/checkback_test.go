@@ -6,8 +6,11 @@ import (
 	"database/sql"
 	"errors"
 	"log/slog"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,7 +33,9 @@ type fakeStore struct {
 	token  store.Owner // of the latest transaction
 	commit error       // what becomes of it
 	get    func(context.Context, store.Key) (store.Record, error)
-	asked  []store.Key
+
+	mu    sync.Mutex // guards asked while workers run
+	asked []store.Key
 }
 
 func (o *fakeStore) Transact(ctx context.Context, r store.TxRequest,
@@ -48,7 +53,9 @@ func (*fakeStore) TransactStep(context.Context, store.Key, store.Owner, func(con
 }
 
 func (o *fakeStore) Get(ctx context.Context, k store.Key) (store.Record, error) {
+	o.mu.Lock()
 	o.asked = append(o.asked, k)
+	o.mu.Unlock()
 	return o.get(ctx, k)
 }
 
@@ -188,10 +195,7 @@ func TestOnlyASilentStoreIsSkippedAfterItsFailure(t *testing.T) {
 		get     func(context.Context, store.Key) (store.Record, error)
 		skipped time.Duration
 	}{
-		"hangs": {func(ctx context.Context, _ store.Key) (store.Record, error) {
-			<-ctx.Done()
-			return store.Record{}, ctx.Err()
-		}, 5 * time.Second},
+		"hangs":             {hangs, 5 * time.Second},
 		"fails immediately": {func(context.Context, store.Key) (store.Record, error) { return store.Record{}, errBoom }, 0},
 		"panics":            {func(context.Context, store.Key) (store.Record, error) { panic("out") }, 0},
 		"is slow to find nothing": {func(context.Context, store.Key) (store.Record, error) {
@@ -221,6 +225,153 @@ func TestOnlyASilentStoreIsSkippedAfterItsFailure(t *testing.T) {
 			})
 		})
 	}
+}
+
+// counted returns a check-back with many checks left, for a transaction of its own.
+func counted(id string) *primitive.MessageExt {
+	m := &primitive.MessageExt{MsgId: "id-1", Topic: "next"}
+	m.WithProperty(rmq.TxProperty, txmsg.FormatTxID(store.Key{Application: "shop", Topic: "orders", ID: id}, store.NewOwner()))
+	m.WithProperty(primitive.PropertyTranscationCheckTimes, "-2999")
+	return m
+}
+
+func findsDone(context.Context, store.Key) (store.Record, error) {
+	return store.Record{Status: store.StatusDone}, nil
+}
+
+func hangs(ctx context.Context, _ store.Key) (store.Record, error) {
+	<-ctx.Done()
+	return store.Record{}, ctx.Err()
+}
+
+func TestACommitIsRepeatedWithBackoffUnlessTheChecksMayEnd(t *testing.T) {
+	t.Parallel()
+	always := []int{0, 1, 2, 3, 4, 5, 6, 7, 8}
+	for count, want := range map[string][]int{
+		"-2999": {0, 10, 30, 70, 150, 310, 630, 1230, 1830}, "-1": {0, 10, 30, 70, 150, 310, 630, 1230, 1830},
+		"-3000": always, "0": always, "1": always, "16": always, "": always,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newFixture(t)
+			b.records.get = findsDone
+			m := counted("a")
+			m.RemoveProperty(primitive.PropertyTranscationCheckTimes)
+			m.WithProperty(primitive.PropertyTranscationCheckTimes, count)
+			var got []int
+			for second := 0; len(got) < len(want) && second < 3600; second++ {
+				if b.CheckLocalTransaction(m) == primitive.CommitMessageState {
+					got = append(got, second)
+				}
+				time.Sleep(time.Second)
+			}
+			if !slices.Equal(got, want) || b.log.Len() > 0 {
+				t.Errorf("count %q: got commits after %v seconds, want %v; the log has %q", count, got, want, &b.log)
+			}
+		})
+	}
+}
+
+func TestACommitDoesNotDelayAnotherMessageOfItsTransaction(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.records.get = findsDone
+	m := counted("a")
+	for i, change := range []func(){
+		func() {}, func() { m.MsgId = "id-2" }, func() { m.Topic = "other" }, func() { m.WithTag("paid") },
+		func() { m.WithKeys([]string{"A1"}) }, func() { m.Body = []byte("body") },
+	} {
+		change()
+		if got := b.CheckLocalTransaction(m); got != primitive.CommitMessageState {
+			t.Errorf("message %d: got %v, want a commit", i, got)
+		}
+	}
+}
+
+// backlog asks about n messages while the store hangs. The first two wait, and the rest are postponed.
+func backlog(p *txmsg.Publisher, n int, prefix string) {
+	for i := range n {
+		p.CheckLocalTransaction(counted(prefix + strconv.Itoa(i)))
+	}
+	synctest.Wait()
+}
+
+func TestPostponedLookupsEndWithTheirOwner(t *testing.T) {
+	t.Parallel()
+	for name, open := range map[string]func(*testing.T) (*txmsg.Publisher, *fakeStore, func() error){
+		"Requests": func(t *testing.T) (*txmsg.Publisher, *fakeStore, func() error) {
+			r, s := newRequests(t)
+			r.UseProducer(new(stopCounter))
+			return r.Publisher(), s.fakeStore, r.Close
+		},
+		"a closed listener": func(t *testing.T) (*txmsg.Publisher, *fakeStore, func() error) {
+			b := newFixture(t)
+			return b.Publisher, b.records, b.l.Close
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p, records, stop := open(t)
+				var running atomic.Int32
+				records.get = func(ctx context.Context, k store.Key) (store.Record, error) {
+					running.Add(1)
+					defer running.Add(-1)
+					defer time.Sleep(time.Millisecond)
+					return hangs(ctx, k)
+				}
+				backlog(p, 100, "")
+				before := running.Load()
+				start := time.Now()
+				if err := stop(); err != nil || before != 4 || running.Load() != 0 || time.Since(start) > time.Second {
+					t.Errorf("got %v after %v, with %d and then %d lookups; want 4 and then none",
+						err, time.Since(start), before, running.Load())
+				}
+				backlog(p, 100, "")
+				time.Sleep(time.Minute)
+				if len(records.asked) != 2+4 {
+					t.Errorf("got %d lookups, want 6", len(records.asked))
+				}
+			})
+		})
+	}
+}
+
+func TestAPostponedLookupWarnsOnlyOfWhatItFinds(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newFixture(t)
+		b.records.get = func(ctx context.Context, k store.Key) (store.Record, error) {
+			time.Sleep(2500 * time.Millisecond)
+			if k.ID == "panics" {
+				panic("out")
+			}
+			return findsDone(ctx, k)
+		}
+		for _, last := range []string{"done", "panics"} { // All of them were born long ago.
+			backlog(b.Publisher, 10, last)
+			got := b.CheckLocalTransaction(counted(last))
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			if got != rmq.TxUnknown || strings.Contains(b.log.String(), "still unpublished") != (last == "panics") {
+				t.Errorf("%s: got %v and the log %q", last, got, &b.log)
+			}
+		}
+	})
+}
+
+func TestLongKeysDoNotInflateTheQueue(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newFixture(t)
+		b.records.get = hangs
+		const keyBytes = 16 << 10
+		backlog(b.Publisher, 2000, strings.Repeat("k", keyBytes))
+		if held := b.Entries() * keyBytes; held < 20e6 || held > 26e6 {
+			t.Errorf("the queue holds %d bytes of keys, want 20 to 26 MB", held)
+		}
+		if err := b.l.Close(); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestAnOldMessageWithoutARecordStaysOpenAndWarns(t *testing.T) {

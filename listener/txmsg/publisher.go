@@ -37,7 +37,8 @@ type Publisher struct {
 	topics   sync.Map // the topics that Start has probed or that were already warned about
 
 	countRejected atomic.Bool               // true if a broker rejects half messages that have firstCheckCount
-	lookupFailed  atomic.Pointer[time.Time] // when the store last failed slowly in a check-back
+	lookupFailed  atomic.Pointer[time.Time] // when the store last failed slowly in a check-back that cannot be postponed
+	answers       *answers
 	warnings      loglimit.Limiter[string]
 }
 
@@ -57,7 +58,15 @@ func New(l listener.Listener) (*Publisher, error) {
 	if _, ok := settings.Store.(store.Transactor); !ok {
 		return nil, fmt.Errorf("txmsg: %w", dedup.ErrTxUnsupported)
 	}
-	return &Publisher{settings: settings}, nil
+	p := newPublisher(settings)
+	settings.OnStop(p.answers.stop)
+	return p, nil
+}
+
+func newPublisher(settings rmq.Settings) *Publisher {
+	p := &Publisher{settings: settings}
+	p.answers = newAnswers(p.lookUp)
+	return p
 }
 
 // Start starts producer; call it instead of producer.Start. Pass every topic that handlers send to (at least one).

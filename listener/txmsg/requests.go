@@ -107,7 +107,7 @@ func NewRequests(s store.Store, application string, o Options) (*Requests, error
 	if err != nil {
 		return nil, fmt.Errorf("txmsg: %w", err)
 	}
-	r.publisher = &Publisher{settings: rmq.Settings{Application: application, Store: s, Log: o.Guard.Logger}}
+	r.publisher = newPublisher(rmq.Settings{Application: application, Store: s, Log: o.Guard.Logger})
 	r.alive, r.stop = context.WithCancel(context.Background())
 	return r, nil
 }
@@ -225,6 +225,7 @@ func (r *Requests) Close() error {
 	r.closed = true
 	r.mu.Unlock()
 	defer r.tasks.Wait()
+	defer r.publisher.answers.stop()
 	if closed || p == nil {
 		return nil
 	}

@@ -19,6 +19,7 @@ type Settings struct {
 	Log         *slog.Logger
 	Health      *health.Reporter
 	Keys        *keycheck.Checker
+	OnStop      func(func()) // registers a function to call when the listener has drained or was closed
 }
 
 // QualifiedGroup returns the consumer group's name, including its namespace.
