@@ -101,6 +101,7 @@ func (f *pullFilter) checkRetries(msgs []*primitive.MessageExt) (kept []*primiti
 			kept = append(kept, m)
 			continue
 		}
+		rmq.SetTransactionID(m) // The client sets it only after the hooks.
 		if f.orderly {
 			f.awaitDeadLetter(m)
 			continue

@@ -114,14 +114,16 @@ func TestThePullFilterSendsTheBodyAndTheOriginOfARetry(t *testing.T) {
 	var sent []string
 	sender := NewSender(rmq.Settings{Group: "billing"}, 0)
 	sender.Use(func(_ context.Context, m *primitive.MessageExt, _ int32) error {
-		sent = append(sent, string(m.Body), m.GetProperty(rmq.OriginProperty))
+		sent = append(sent, string(m.Body), m.GetProperty(rmq.OriginProperty), m.GetProperty("DEDUP_TRANSACTIONAL"))
 		return nil
 	})
 	pull := pullOf("%RETRY%billing", "refunds", "orders")
 	pull.Msg[0].ReconsumeTimes = 0 // Only its queue shows that a replayed message is a retry.
 	pull.Msg[0].WithProperty(rmq.OriginProperty, "first place")
+	pull.Msg[0].WithProperty(primitive.PropertyTransactionPrepared, "true")
+	pull.Msg[0].WithProperty(primitive.PropertyUniqueClientMessageIdKeyIndex, "U1")
 	_, err := completeFilter(pullFilter{batches: true}, sender, log.logger()).apply(pull)
 	must(t, err)
-	wantEqual(t, "sent", sent, []string{"decompressed", "first place"})
+	wantEqual(t, "sent", sent, []string{"decompressed", "first place", "true"})
 	log.wantLog(t, "deadLetter=true")
 }

@@ -61,10 +61,15 @@ func decodeOne(stored []byte) (*primitive.MessageExt, error) {
 	if staysPacked {
 		m.SysFlag |= primitive.FlagCompressed
 	}
-	if isTransactional, _ := strconv.ParseBool(m.GetProperty(primitive.PropertyTransactionPrepared)); isTransactional {
-		m.TransactionId = m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex) // as the client's consumer does
-	}
+	SetTransactionID(m)
 	return m, nil
+}
+
+// SetTransactionID gives a transactional message its ID, as the client's consumer does. The default key depends on it.
+func SetTransactionID(m *primitive.MessageExt) {
+	if isTransactional, _ := strconv.ParseBool(m.GetProperty(primitive.PropertyTransactionPrepared)); isTransactional {
+		m.TransactionId = m.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)
+	}
 }
 
 // The positions of fields in a stored message, in bytes. Each IPv6 address moves the body by ipv6Extra.
