@@ -37,11 +37,12 @@ const (
 	insertOrder  = "INSERT INTO orders VALUES (?)"
 )
 
-// benchShop takes orders in three ways. Each saves a row and publishes a message.
+// benchShop takes orders in four ways. Each saves a row and publishes a message.
 type benchShop struct {
 	name     string  // of its schema, its topic and its application
 	db, ours *sql.DB // only the second has mysqlstore.Connector
 	plain    rocketmq.Producer
+	bare     rocketmq.TransactionProducer // inserts without a database transaction
 	half     rocketmq.TransactionProducer
 	requests *txmsg.Requests
 	orders   atomic.Int64
@@ -50,8 +51,10 @@ type benchShop struct {
 // BenchmarkRequests prints a table of test/dedupbench/RESULTS.md. Run it with -benchtime 1x.
 func BenchmarkRequests(b *testing.B) {
 	s := newBenchShop(b)
-	names := []string{"hand", "ours", "unsafe"}
-	takes := []func(ctx context.Context, no string) error{s.inTransaction, s.asRequest, s.insertThenSend}
+	names := []string{"hand", "ours", "one-insert", "unsafe"}
+	takes := []func(ctx context.Context, no string) error{
+		s.sendThrough(s.half), s.asRequest, s.sendThrough(s.bare), s.insertThenSend,
+	}
 	rates := make([][]float64, len(takes))
 	for round := range *benchRuns {
 		for turn := range takes {
@@ -95,14 +98,18 @@ func newBenchShop(b *testing.B) *benchShop {
 	nameServer := producer.WithNameServer(addresses)
 	s.plain, err = rocketmq.NewProducer(nameServer, producer.WithInstanceName(rand.Text()))
 	must(b, err)
-	s.half, err = rocketmq.NewTransactionProducer(s, nameServer, producer.WithInstanceName(rand.Text()),
-		producer.WithGroupName(s.name))
+	s.half, err = rocketmq.NewTransactionProducer(handWritten{s.db, true}, nameServer,
+		producer.WithInstanceName(rand.Text()), producer.WithGroupName(s.name))
+	must(b, err)
+	s.bare, err = rocketmq.NewTransactionProducer(handWritten{s.db, false}, nameServer,
+		producer.WithInstanceName(rand.Text()), producer.WithGroupName(s.name+"-bare"))
 	must(b, err)
 	s.requests, err = txmsg.NewRequests(records, s.name, txmsg.Options{})
 	must(b, err)
-	must(b, errors.Join(s.plain.Start(), s.half.Start(), s.requests.Start(b.Context(), []string{s.name}, nameServer)))
+	must(b, errors.Join(s.plain.Start(), s.half.Start(), s.bare.Start()))
+	must(b, s.requests.Start(b.Context(), []string{s.name}, nameServer))
 	b.Cleanup(func() {
-		must(b, errors.Join(s.requests.Close(), s.plain.Shutdown(), s.half.Shutdown()))
+		must(b, errors.Join(s.requests.Close(), s.plain.Shutdown(), s.half.Shutdown(), s.bare.Shutdown()))
 		postgres.Exec(b, admin, "DROP SCHEMA "+s.name)
 		must(b, errors.Join(s.db.Close(), s.ours.Close(), admin.Close()))
 	})
@@ -148,23 +155,49 @@ func (s *benchShop) asRequest(ctx context.Context, no string) error {
 	return err
 }
 
-// inTransaction inserts the row after a half message. The unique index rejects a repeated order.
-func (s *benchShop) inTransaction(ctx context.Context, no string) error {
-	result, err := s.half.SendMessageInTransaction(ctx, s.message(no))
-	if err == nil && result.State != primitive.CommitMessageState {
-		return fmt.Errorf("the order %s was not saved", no)
+// sendThrough takes an order with a half message, after which p's listener inserts the row.
+func (s *benchShop) sendThrough(p rocketmq.TransactionProducer) func(context.Context, string) error {
+	return func(ctx context.Context, no string) error {
+		result, err := p.SendMessageInTransaction(ctx, s.message(no))
+		if err == nil && result.State != primitive.CommitMessageState {
+			return fmt.Errorf("the order %s was not saved", no)
+		}
+		return err
 	}
-	return err
 }
 
-func (s *benchShop) ExecuteLocalTransaction(m *primitive.Message) primitive.LocalTransactionState {
-	if _, err := s.db.Exec(insertOrder, benchkit.OrderNo(m.Body)); err != nil {
+// handWritten is the listener of a transactional producer. The unique index rejects a repeated order.
+type handWritten struct {
+	db   *sql.DB
+	inTx bool
+}
+
+func (h handWritten) ExecuteLocalTransaction(m *primitive.Message) primitive.LocalTransactionState {
+	if h.save(benchkit.OrderNo(m.Body)) != nil {
 		return primitive.RollbackMessageState
 	}
 	return primitive.CommitMessageState
 }
 
-// CheckLocalTransaction need not look the row up, because any failed INSERT ends the benchmark.
-func (*benchShop) CheckLocalTransaction(*primitive.MessageExt) primitive.LocalTransactionState {
+func (h handWritten) save(no string) error {
+	if !h.inTx {
+		_, err := h.db.Exec(insertOrder, no)
+		return err
+	}
+	tx, err := h.db.Begin()
+	if err != nil {
+		return err
+	}
+	if _, err := tx.Exec(insertOrder, no); err != nil {
+		return errors.Join(err, tx.Rollback())
+	}
+	return tx.Commit()
+}
+
+func (h handWritten) CheckLocalTransaction(m *primitive.MessageExt) primitive.LocalTransactionState {
+	var found int
+	if h.db.QueryRow("SELECT 1 FROM orders WHERE no = ?", benchkit.OrderNo(m.Body)).Scan(&found) != nil {
+		return primitive.RollbackMessageState + 1 // This is "unknown", whose name differs between versions of the client.
+	}
 	return primitive.CommitMessageState
 }
