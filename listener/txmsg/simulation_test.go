@@ -56,6 +56,7 @@ type scenario struct {
 	// These faults last for faultTime.
 	Late         float64 // the share whose record appears only later
 	LostAnswers  float64
+	Unrecorded   float64 // the share of answers that the broker records only after its next check
 	Hanging      float64 // the share on a shard that hangs
 	HangsForever bool
 	Restarts     int
@@ -90,12 +91,13 @@ func newScenario(seed uint64) scenario {
 		s.HangsForever = s.Hanging > 0 && s.Hanging < 1 && r.IntN(3) == 0
 		s.Restarts = oneOf(r, 0, 1, 5)
 		s.Freezes = oneOf(r, 0, 0, 2)
+		s.Unrecorded = oneOf(r, 0, 0, 0.3, 1)
 	}
 	return s
 }
 
 func (s scenario) hasFaults() bool {
-	return s.Late+s.LostAnswers+s.Hanging > 0 || s.Restarts+s.Freezes > 0 || s.Capacity < s.Messages
+	return s.Late+s.LostAnswers+s.Unrecorded+s.Hanging > 0 || s.Restarts+s.Freezes > 0 || s.Capacity < s.Messages
 }
 
 // deadline is the bound of "every answer". Each instance may need a round of its own, and the workers' random order

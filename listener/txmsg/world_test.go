@@ -374,7 +374,8 @@ func (w *world) receive(c checkBack, answer state) {
 	default:
 		return
 	}
-	if c.number == m.checks {
+	isRecorded := c.asked >= faultTime || luck.Float64() >= w.Unrecorded
+	if c.number == m.checks && isRecorded {
 		m.open = false
 	}
 }
