@@ -77,7 +77,7 @@ func (b *Broker) deliver(m message) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	m.moveBack()
-	if t := b.log.topics[m.topic]; t != nil && int(m.queue) < len(t.queues) {
+	if b.log.hasQueueOf(&m) {
 		b.store(&m)
 	}
 }

@@ -44,8 +44,8 @@
 //   - Nothing can be sent to TBW102, whose route new topics inherit.
 //   - A waiting pull returns on any new message in its queue, even one that its tag filter drops; the real broker keeps
 //     it waiting.
-//   - A commit takes effect immediately. The real broker records it up to three seconds later, and may check back
-//     meanwhile.
+//   - A commit ends the check-backs immediately. The real broker records it up to three seconds later, and may check
+//     back meanwhile.
 //   - A query about a consumer returns only the subscriptions from its last heartbeat. The real broker queries the
 //     consumer itself.
 //   - Nothing is written to disk and no credentials are checked. Frames with binary

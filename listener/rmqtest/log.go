@@ -47,6 +47,11 @@ func (l *messageLog) append(m message) *message {
 	return &m
 }
 
+func (l *messageLog) hasQueueOf(m *message) bool {
+	t := l.topics[m.topic]
+	return t != nil && int(m.queue) < len(t.queues)
+}
+
 // shrink drops the oldest messages until the log fits its size limit. The oldest message of the log is always the
 // first of its queue.
 func (l *messageLog) shrink() {

@@ -57,11 +57,11 @@ func (b *Broker) onEndTransaction(r *request) *remoting.Command {
 		return reject(remoting.SystemError, "The transaction state table offset wrong")
 	}
 	delete(b.halves, offset)
-	if outcome != commitType {
-		return succeed(nil, nil)
-	}
 	m := *h
 	m.moveBack()
+	if outcome != commitType || !b.log.hasQueueOf(&m) { // The topic may have been deleted.
+		return succeed(nil, nil)
+	}
 	m.sysFlag |= commitType
 	m.prepared = offset
 	if _, err := b.put(&m); err != nil {

@@ -120,4 +120,8 @@ func TestProducerIsAskedFifteenTimesAtMost(t *testing.T) {
 	if resp := c.ask(rmqtest.EndTransaction, end, nil); resp.Code != 0 || offset(t, b, remoting.MaxOffset) != 1 {
 		t.Errorf("got %+v, want the late commit to publish the message", resp)
 	}
+	c.ask(remoting.DeleteTopic, fields("topic", "orders"), nil)
+	if resp := c.ask(rmqtest.EndTransaction, end, nil); resp.Code != 0 {
+		t.Errorf("got %+v for a commit into a deleted topic, want success", resp)
+	}
 }
