@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// waitShare limits the time for which check-backs wait for the store to one part in this many.
+	// In the long run, check-backs wait for the store at most 1/waitShare of the time.
 	waitShare = 3
 	// maxBackoff is the longest time between two commits for one message. It must be finite, because a commit that was
 	// lost looks like one that was late.
@@ -30,7 +30,7 @@ var defaultLimits = limits{
 	maxWait: 5 * time.Second, workers: 4, maxQueued: 100_000, maxKnown: 100_000, firstBackoff: 10 * time.Second,
 }
 
-// answers decides what a check-back tells the broker, without holding up the next one.
+// answers decides what a check-back tells the broker, and limits how long check-backs wait for the store.
 //
 // The client queues check-backs without limit, and passes us one at a time. The broker publishes a message for each
 // commit, but stops asking only if the commit arrives before its next check. So once that queue is long, it keeps
@@ -90,7 +90,8 @@ func (a *answers) get(q question) dedup.TxEnd {
 func (a *answers) waitOrPostpone(q question) {
 	start := time.Now()
 	used := max(a.refilled.Sub(start), 0)
-	if used >= (waitShare-1)*a.maxWait { // The bucket also refills during a wait, so this takes maxWait.
+	// Each second of waiting adds waitShare-1 seconds to used, so the limit is reached after maxWait.
+	if used >= (waitShare-1)*a.maxWait {
 		a.postpone(q)
 		return
 	}
@@ -100,7 +101,7 @@ func (a *answers) waitOrPostpone(q question) {
 
 // postpone leaves a lookup to the workers. The caller holds the lock.
 func (a *answers) postpone(q question) {
-	if a.background.Err() != nil {
+	if a.isStopped() {
 		return
 	}
 	a.queued.add(q.message, q, q.weight())
@@ -143,3 +144,5 @@ func (a *answers) stop() {
 	a.mu.Unlock()
 	a.tasks.Wait()
 }
+
+func (a *answers) isStopped() bool { return a.background.Err() != nil }

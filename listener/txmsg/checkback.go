@@ -40,7 +40,7 @@ type question struct {
 type digest [16]byte
 
 func newQuestion(id txID, m *primitive.MessageExt) question {
-	// The messages of a transaction share their ID if the handler has copied it from the consumed message.
+	// The ID alone is not enough, because the handler can set it.
 	hash := sha256.New()
 	for _, part := range []string{m.GetProperty(rmq.TxProperty), m.MsgId, m.Topic, m.GetTags(), m.GetKeys()} {
 		hash.Write([]byte(part + "\x01")) // None of them can contain this byte.
@@ -49,8 +49,8 @@ func newQuestion(id txID, m *primitive.MessageExt) question {
 	return question{id: id, message: digest(hash.Sum(nil)), msgID: m.MsgId, topic: m.Topic, born: m.BornTimestamp}
 }
 
-// hasChecksLeft reports whether the broker is sure to ask about m many more times. It is if it counts up from
-// firstCheckCount, and has not reached zero. A broker that ignores our count leaves it unchanged, or starts at one.
+// hasChecksLeft reports whether the broker will ask about m many more times. That is certain only while it counts up
+// from firstCheckCount and is below zero. A broker that ignores our count leaves it unchanged, or starts at one.
 func hasChecksLeft(m *primitive.MessageExt) bool {
 	count := m.GetProperty(primitive.PropertyTranscationCheckTimes)
 	return strings.HasPrefix(count, "-") && count != firstCheckCount
@@ -70,8 +70,10 @@ func (q question) weight() int {
 //   - anything else: unknown, and the broker checks again later. The transaction may still be running. If it was rolled
 //     back, the next attempt completes the key.
 //
-// The outcome is also unknown if the store fails, if a backlog has postponed the lookup, if this Publisher has just
-// committed the message, or if no Publisher of this application sent it.
+// The outcome is also unknown if the store fails, if a backlog has postponed the lookup, or if no Publisher of this
+// application sent the message. After committing a message, a Publisher reports unknown for it for ten seconds, doubling
+// up to ten minutes. If the broker may have few checks left, or the listener has stopped, nothing is postponed, but the
+// outcome is unknown for five seconds after a slow failure.
 func (p *Publisher) CheckLocalTransaction(m *primitive.MessageExt) primitive.LocalTransactionState {
 	text := m.GetProperty(rmq.TxProperty)
 	if text == rmq.TxProbe {
@@ -87,10 +89,13 @@ func (p *Publisher) CheckLocalTransaction(m *primitive.MessageExt) primitive.Loc
 		p.warn(q, "the broker asks about a message from a different sender", errortext.Attr("error", err))
 		return rmq.TxUnknown
 	}
-	if hasChecksLeft(m) {
+	switch {
+	case p.closed.Load():
+		return rmq.TxUnknown
+	case hasChecksLeft(m) && !p.answers.isStopped():
 		return stateOf(p.answers.get(q))
 	}
-	// This may be the message's last chance, so wait for the store, even if that causes duplicates.
+	// A postponed check-back might never be answered, so wait for the store, even if that causes duplicates.
 	if failed := p.lookupFailed.Load(); failed != nil && time.Since(*failed) < skipTime {
 		return rmq.TxUnknown
 	}
@@ -103,8 +108,9 @@ func (p *Publisher) CheckLocalTransaction(m *primitive.MessageExt) primitive.Loc
 }
 
 // lookUp calls readOutcome, and logs its problems unless ctx was canceled.
-func (p *Publisher) lookUp(ctx context.Context, q question) (dedup.TxEnd, error) {
-	outcome, err := p.readOutcome(ctx, q.id)
+func (p *Publisher) lookUp(ctx context.Context, q question) (outcome dedup.TxEnd, err error) {
+	defer func() { _ = recover() }() // A panic of the log handler cannot be logged.
+	outcome, err = p.readOutcome(ctx, q.id)
 	if ctx.Err() != nil {
 		return outcome, err
 	}

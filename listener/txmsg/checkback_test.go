@@ -325,10 +325,18 @@ func TestPostponedLookupsEndWithTheirOwner(t *testing.T) {
 					t.Errorf("got %v after %v, with %d and then %d lookups; want 4 and then none",
 						err, time.Since(start), before, running.Load())
 				}
-				backlog(p, 100, "")
 				time.Sleep(time.Minute)
 				if len(records.asked) != 2+4 {
 					t.Errorf("got %d lookups, want 6", len(records.asked))
+				}
+				// Only a listener's producer can still be running. Without workers, it must wait for every lookup.
+				records.get = func(ctx context.Context, k store.Key) (store.Record, error) {
+					time.Sleep(time.Second)
+					return findsDone(ctx, k)
+				}
+				backlog(p, 100, "")
+				if got, want := len(records.asked)-6, map[string]int{"a closed listener": 100}[name]; got != want {
+					t.Errorf("got %d later lookups, want %d", got, want)
 				}
 			})
 		})
@@ -354,6 +362,29 @@ func TestAPostponedLookupWarnsOnlyOfWhatItFinds(t *testing.T) {
 			if got != rmq.TxUnknown || strings.Contains(b.log.String(), "still unpublished") != (last == "panics") {
 				t.Errorf("%s: got %v and the log %q", last, got, &b.log)
 			}
+		}
+	})
+}
+
+type panicWriter struct{}
+
+func (panicWriter) Write([]byte) (int, error) { panic("the log is broken") }
+
+func TestAPanicOfTheLoggerDoesNotEndCheckBacks(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		records := newFixture(t).records
+		r, err := txmsg.NewRequests(records, "shop", txmsg.Options{
+			Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(panicWriter{}, nil))},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		records.get = hangs
+		backlog(r.Publisher(), 200, "") // The workers warn again when the log's rate limit has passed.
+		time.Sleep(time.Hour)
+		if got := r.Publisher().CheckLocalTransaction(counted("a")); got != rmq.TxUnknown || len(records.asked) != 201 {
+			t.Errorf("got %v after %d lookups, want unknown after 201", got, len(records.asked))
 		}
 	})
 }

@@ -38,6 +38,7 @@ type Publisher struct {
 
 	countRejected atomic.Bool               // true if a broker rejects half messages that have firstCheckCount
 	lookupFailed  atomic.Pointer[time.Time] // when the store last failed slowly in a check-back that cannot be postponed
+	closed        atomic.Bool               // true once Requests has stopped the producer, whose queue can still hold check-backs
 	answers       *answers
 	warnings      loglimit.Limiter[string]
 }

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -154,6 +155,29 @@ func TestHandlerMessagesAreNotModified(t *testing.T) {
 	}
 	if p.halves[0].GetProperty("DEDUP_TX") == p.halves[1].GetProperty("DEDUP_TX") {
 		t.Error("two transactions have the same mark")
+	}
+}
+
+func TestTheMessagesOfAHandlerDoNotShareAnID(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	p := &fakeProducer{listener: b}
+	cb := b.l.Tx(b.Wrap(p, func(context.Context, *sql.Tx, *primitive.MessageExt) (out []*primitive.Message, _ error) {
+		for _, id := range []string{"copied", "own", "copied", "copied"} {
+			m := order("next", "a")
+			m.WithProperty(primitive.PropertyUniqueClientMessageIdKeyIndex, id)
+			out = append(out, m)
+		}
+		return out, nil
+	}))
+	consume(t, cb, orderMessage("a"))
+	var ids []string
+	for _, half := range p.halves {
+		ids = append(ids, half.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex))
+	}
+	slices.Sort(ids)
+	if want := []string{"", "", "copied", "own"}; !slices.Equal(ids, want) {
+		t.Errorf("got the IDs %q, want %q", ids, want)
 	}
 }
 

@@ -226,6 +226,7 @@ func (r *Requests) Close() error {
 	r.mu.Unlock()
 	defer r.tasks.Wait()
 	defer r.publisher.answers.stop()
+	defer r.publisher.closed.Store(true)
 	if closed || p == nil {
 		return nil
 	}

@@ -101,16 +101,16 @@ func (s scenario) hasFaults() bool {
 }
 
 // deadline is the bound of "every answer". Each instance may need a round of its own, and the workers' random order
-// takes a few passes over all messages to reach the last one. A lost commit can add the longest backoff.
+// takes a few passes over all messages to reach the last one. A late commit adds a short backoff, and a lost one the
+// longest. If the maps are too small, each pass can need a round.
 func (s scenario) deadline() time.Duration {
 	lookup := s.Lookup
 	if s.HangsForever {
 		lookup += time.Duration(s.Hanging * float64(3*time.Second))
 	}
-	pass := time.Duration(s.Messages)*lookup/4 + s.Interval
-	d := s.Arrival + time.Duration(s.Instances+1)*s.Interval + 15*pass
+	d := s.Arrival + time.Duration(s.Instances+1)*s.Interval + 15*time.Duration(s.Messages)*lookup/4 + 30*time.Second
 	if s.hasFaults() {
-		d += faultTime + 10*time.Minute
+		d += faultTime + 10*time.Minute + 15*s.Interval
 	}
 	return d
 }

@@ -36,18 +36,25 @@ func (id txID) String() string {
 
 // label returns copies of the messages with the transaction ID and, unless it is empty, checkCount. The originals are
 // not sent, because the client writes a message ID and other properties into a message, and the handler may return the
-// same one again.
+// same one again. A copy loses a message ID that an earlier one has, so that the client generates a new one: both
+// check-backs and the default key would take such messages for duplicates.
 func (id txID) label(messages []*primitive.Message, checkCount string) ([]*primitive.Message, error) {
 	text := id.String()
 	if len(text) > maxTxIDBytes {
 		return nil, fmt.Errorf("the key is %d bytes, too long for a message property: use a shorter key", len(id.key.ID))
 	}
 	labeled := make([]*primitive.Message, len(messages))
+	seen := map[string]bool{}
 	for i, m := range messages {
 		c := primitive.NewMessage(m.Topic, m.Body)
 		c.Flag = m.Flag
 		c.Queue = m.Queue
 		c.WithProperties(m.GetProperties())
+		msgID := c.GetProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)
+		if seen[msgID] {
+			c.RemoveProperty(primitive.PropertyUniqueClientMessageIdKeyIndex)
+		}
+		seen[msgID] = true
 		c.WithProperty(rmq.TxProperty, text)
 		c.WithProperty(primitive.PropertyTranscationCheckTimes, checkCount)
 		if size := len(c.MarshallProperties()); size > rmq.MaxPropertyBytes { // the broker adds more at the commit
