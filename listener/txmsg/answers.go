@@ -40,16 +40,17 @@ type answers struct {
 	limits
 	lookUp func(context.Context, question) (dedup.TxEnd, error)
 
-	background context.Context // ends the workers
-	cancel     context.CancelFunc
-	tasks      sync.WaitGroup
+	tasks        sync.WaitGroup
+	interrupting sync.Mutex // serializes the calls of interrupt
 
-	mu       sync.Mutex // guards the fields below
-	random   *rand.Rand
-	known    randomMap[answer]
-	queued   randomMap[question]
-	running  int       // workers
-	refilled time.Time // when the token bucket for waits is full again
+	mu         sync.Mutex      // guards the fields below
+	background context.Context // of the workers; it is done during interrupt
+	cancel     context.CancelFunc
+	random     *rand.Rand
+	known      randomMap[answer]
+	queued     randomMap[question]
+	running    int       // workers
+	refilled   time.Time // when the token bucket for waits is full again
 }
 
 // answer is the final outcome of a message's transaction.
@@ -101,7 +102,7 @@ func (a *answers) waitOrPostpone(q question) {
 
 // postpone leaves a lookup to the workers. The caller holds the lock.
 func (a *answers) postpone(q question) {
-	if a.isStopped() {
+	if a.background.Err() != nil {
 		return
 	}
 	a.queued.add(q.message, q, q.weight())
@@ -136,13 +137,17 @@ func (a *answers) resolve(ctx context.Context, q question) {
 	}
 }
 
-// stop ends the lookups in the background, and waits for them. Later check-backs start no new ones.
-func (a *answers) stop() {
+// interrupt drops the postponed lookups, and waits for the workers to end, so that the store can be closed. A producer
+// that keeps running can start new ones, because its check-backs would starve without them.
+func (a *answers) interrupt() {
+	a.interrupting.Lock()
+	defer a.interrupting.Unlock()
 	a.mu.Lock()
 	a.cancel()
 	a.queued = randomMap[question]{}
 	a.mu.Unlock()
 	a.tasks.Wait()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.background, a.cancel = context.WithCancel(context.Background())
 }
-
-func (a *answers) isStopped() bool { return a.background.Err() != nil }

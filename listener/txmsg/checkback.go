@@ -71,9 +71,9 @@ func (q question) weight() int {
 //     back, the next attempt completes the key.
 //
 // The outcome is also unknown if the store fails, if a backlog has postponed the lookup, or if no Publisher of this
-// application sent the message. After committing a message, a Publisher reports unknown for it for ten seconds, doubling
-// up to ten minutes. If the broker may have few checks left, or the listener has stopped, nothing is postponed, but the
-// outcome is unknown for five seconds after a slow failure.
+// application sent the message. After committing a message, a Publisher reports unknown for it for ten seconds,
+// doubling up to ten minutes. If the broker may have few checks left, nothing is postponed, but the outcome is unknown
+// for five seconds after a slow failure.
 func (p *Publisher) CheckLocalTransaction(m *primitive.MessageExt) primitive.LocalTransactionState {
 	text := m.GetProperty(rmq.TxProperty)
 	if text == rmq.TxProbe {
@@ -92,10 +92,10 @@ func (p *Publisher) CheckLocalTransaction(m *primitive.MessageExt) primitive.Loc
 	switch {
 	case p.closed.Load():
 		return rmq.TxUnknown
-	case hasChecksLeft(m) && !p.answers.isStopped():
+	case hasChecksLeft(m):
 		return stateOf(p.answers.get(q))
 	}
-	// A postponed check-back might never be answered, so wait for the store, even if that causes duplicates.
+	// This may be the message's last check, so wait for the store, even if that causes duplicates.
 	if failed := p.lookupFailed.Load(); failed != nil && time.Since(*failed) < skipTime {
 		return rmq.TxUnknown
 	}

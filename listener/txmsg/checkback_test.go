@@ -329,12 +329,14 @@ func TestPostponedLookupsEndWithTheirOwner(t *testing.T) {
 				if len(records.asked) != 2+4 {
 					t.Errorf("got %d lookups, want 6", len(records.asked))
 				}
-				// Only a listener's producer can still be running. Without workers, it must wait for every lookup.
+				// Only a listener's producer can still be running, and needs the store.
 				records.get = func(ctx context.Context, k store.Key) (store.Record, error) {
 					time.Sleep(time.Second)
 					return findsDone(ctx, k)
 				}
 				backlog(p, 100, "")
+				time.Sleep(time.Minute)
+				synctest.Wait()
 				if got, want := len(records.asked)-6, map[string]int{"a closed listener": 100}[name]; got != want {
 					t.Errorf("got %d later lookups, want %d", got, want)
 				}

@@ -38,7 +38,7 @@ type Publisher struct {
 
 	countRejected atomic.Bool               // true if a broker rejects half messages that have firstCheckCount
 	lookupFailed  atomic.Pointer[time.Time] // when the store last failed slowly in a check-back that cannot be postponed
-	closed        atomic.Bool               // true once Requests has stopped the producer, whose queue can still hold check-backs
+	closed        atomic.Bool               // Requests has stopped the producer, which can still have check-backs queued
 	answers       *answers
 	warnings      loglimit.Limiter[string]
 }
@@ -60,7 +60,7 @@ func New(l listener.Listener) (*Publisher, error) {
 		return nil, fmt.Errorf("txmsg: %w", dedup.ErrTxUnsupported)
 	}
 	p := newPublisher(settings)
-	settings.OnStop(p.answers.stop)
+	settings.OnStop(p.answers.interrupt)
 	return p, nil
 }
 

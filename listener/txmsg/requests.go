@@ -225,12 +225,15 @@ func (r *Requests) Close() error {
 	r.closed = true
 	r.mu.Unlock()
 	defer r.tasks.Wait()
-	defer r.publisher.answers.stop()
-	defer r.publisher.closed.Store(true)
-	if closed || p == nil {
+	if closed {
 		return nil
 	}
 	defer r.stop()
+	defer r.publisher.answers.interrupt()
+	defer r.publisher.closed.Store(true)
+	if p == nil {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), settings.DrainTimeout)
 	defer cancel()
 	idle := make(chan struct{})

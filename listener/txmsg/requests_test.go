@@ -201,7 +201,7 @@ func TestCloseBesideARunningRequest(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r, _ := newRequests(t)
+				r, s := newRequests(t)
 				p := new(stopCounter)
 				r.UseProducer(p)
 				var running sync.WaitGroup
@@ -222,6 +222,10 @@ func TestCloseBesideARunningRequest(t *testing.T) {
 					}
 				})
 				synctest.Wait()
+				s.get = findsDone
+				if err := r.Close(); err != nil || r.Publisher().CheckLocalTransaction(counted("b")) != primitive.CommitMessageState {
+					t.Errorf("got %v, or no commit, after another Close while the producer still runs", err)
+				}
 				if got, _ := r.Do(t.Context(), orderRequest, nil); got != txmsg.Failed || p.stops.Load() != 0 {
 					t.Errorf("while closing: got %v and %d stops of the producer, want failed and none", got, p.stops.Load())
 				}

@@ -61,6 +61,7 @@ type scenario struct {
 	HangsForever bool
 	Restarts     int
 	Freezes      int
+	Stops        int // of a listener whose producer keeps running
 
 	tune   func(*txmsg.Limits) // may be nil
 	oracle bool                // the instances use waiter instead of the Publisher
@@ -92,12 +93,13 @@ func newScenario(seed uint64) scenario {
 		s.Restarts = oneOf(r, 0, 1, 5)
 		s.Freezes = oneOf(r, 0, 0, 2)
 		s.Unrecorded = oneOf(r, 0, 0, 0.3, 1)
+		s.Stops = oneOf(r, 0, 0, 3)
 	}
 	return s
 }
 
 func (s scenario) hasFaults() bool {
-	return s.Late+s.LostAnswers+s.Unrecorded+s.Hanging > 0 || s.Restarts+s.Freezes > 0 || s.Capacity < s.Messages
+	return s.Late+s.LostAnswers+s.Unrecorded+s.Hanging > 0 || s.Restarts+s.Freezes+s.Stops > 0 || s.Capacity < s.Messages
 }
 
 // deadline is the bound of "every answer". Each instance may need a round of its own, and the workers' random order
@@ -204,7 +206,9 @@ func TestRandomSchedulesOfCheckBacks(t *testing.T) {
 		}
 	}
 	t.Logf("figure: %d seeds: %v", count, tally)
-	for _, what := range []string{"restart", "freeze", "timeout", "lost answer", "late commit", "rollback", "given up"} {
+	for _, what := range []string{
+		"restart", "freeze", "stop", "timeout", "lost answer", "late commit", "rollback", "given up",
+	} {
 		if tally[what] == 0 && count > 1 {
 			t.Errorf("%q never happened: the simulation has lost something", what)
 		}

@@ -103,16 +103,19 @@ func simulate(t *testing.T, s scenario, tally map[string]int) (w *world) {
 			w.instances = append(w.instances, w.newInstance())
 		}
 		var faults sync.WaitGroup
-		for n := range s.Restarts + s.Freezes {
+		for n := range s.Restarts + s.Freezes + s.Stops {
 			at := time.Duration(r.Int64N(int64(faultTime / 2)))
 			i := r.IntN(s.Instances)
 			length := time.Duration(r.Int64N(int64(faultTime / 2)))
 			faults.Go(func() {
 				time.Sleep(at)
-				if n < s.Restarts {
+				switch {
+				case n < s.Restarts:
 					w.restart(i)
-				} else {
+				case n < s.Restarts+s.Freezes:
 					w.freeze(i, length)
+				default:
+					w.stopListener(i)
 				}
 			})
 		}
@@ -240,6 +243,14 @@ func (w *world) restart(i int) {
 	w.tally["restart"]++
 	w.mu.Unlock()
 	w.kill(previous)
+}
+
+func (w *world) stopListener(i int) {
+	w.mu.Lock()
+	in := w.instances[i]
+	w.tally["stop"]++
+	w.mu.Unlock()
+	w.must(in.listener.Close())
 }
 
 // freeze stops an instance from taking check-backs for a while, as a congested connection would.
