@@ -89,10 +89,7 @@ func (p *Publisher) CheckLocalTransaction(m *primitive.MessageExt) primitive.Loc
 		p.warn(q, "the broker asks about a message from a different sender", errortext.Attr("error", err))
 		return rmq.TxUnknown
 	}
-	switch {
-	case p.closed.Load():
-		return rmq.TxUnknown
-	case hasChecksLeft(m):
+	if hasChecksLeft(m) {
 		return stateOf(p.answers.get(q))
 	}
 	// This may be the message's last check, so wait for the store, even if that causes duplicates.
@@ -109,6 +106,9 @@ func (p *Publisher) CheckLocalTransaction(m *primitive.MessageExt) primitive.Loc
 
 // lookUp calls readOutcome, and logs its problems unless ctx was canceled.
 func (p *Publisher) lookUp(ctx context.Context, q question) (outcome dedup.TxEnd, err error) {
+	if p.closed.Load() {
+		return dedup.TxUnknown, nil
+	}
 	defer func() { _ = recover() }() // A panic of the log handler cannot be logged.
 	outcome, err = p.readOutcome(ctx, q.id)
 	if ctx.Err() != nil {

@@ -345,6 +345,27 @@ func TestPostponedLookupsEndWithTheirOwner(t *testing.T) {
 	}
 }
 
+func TestAListenerCanStopWhileCheckBacksArrive(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t)
+	b.records.get = findsDone
+	b.Tune(0, func(l *txmsg.Limits) { l.MaxWait = 0 })
+	var callers sync.WaitGroup
+	for range 4 {
+		callers.Go(func() {
+			for range 500 {
+				b.CheckLocalTransaction(counted("a"))
+				if err := b.l.Close(); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	callers.Wait()
+	m := counted("b")
+	wait.Until(t, "a later commit", func() bool { return b.CheckLocalTransaction(m) == primitive.CommitMessageState })
+}
+
 func TestAPostponedLookupWarnsOnlyOfWhatItFinds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

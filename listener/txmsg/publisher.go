@@ -54,6 +54,9 @@ var errNotStored = errors.New(
 
 // New returns a Publisher for l's handlers. The listener's store must support transactions, as mysqlstore, pgstore and
 // sqlitestore do.
+//
+// During a backlog of check-backs, the Publisher reads the store in the background. That ends when l stops, but starts
+// again if the producer gets more check-backs. To end it again, call l.Close after the producer's Shutdown.
 func New(l listener.Listener) (*Publisher, error) {
 	settings := rmq.SettingsOf(l)
 	if _, ok := settings.Store.(store.Transactor); !ok {
