@@ -182,6 +182,32 @@ func readPause(t *testing.T, s store.Store) {
 	expect(t, "safe limit", readSettings(t, s).Topic("orders")[status.PauseLimit], "11h0m0s")
 }
 
+// Format 2 has no forced resume. These entries are those of commit 8a30dc42, which added it.
+func TestAForcedResumeKeepsItsFields(t *testing.T) {
+	t.Parallel()
+	name := status.GroupName{Name: group}
+	resume := status.Pause{Topic: "orders", ID: "p2", By: "ann", Reason: "bad orders", Ends: []string{"A", "B"}}
+	process := status.Process{Application: "payouts", Node: "n1", Paused: []status.PausedTopic{{
+		Topic: "orders", AutomaticID: "A",
+	}}}
+	entries := []store.Metadata{resume.Metadata(name), process.Metadata("n1")}
+	for i, text := range []string{
+		`{"topic":"orders","id":"p2","by":"ann","reason":"bad orders","for":0,"ends":["A","B"]}`,
+		`{"application":"payouts","node":"n1","process":"",` +
+			`"paused":[{"topic":"orders","since":"0001-01-01T00:00:00Z","automatic_id":"A"}]}`,
+	} {
+		expect(t, "saved entry", entries[i].Text, text)
+		entries[i].Text = text
+	}
+	s := newMemory(t)
+	must(t, s.PutMetadata(t.Context(), entries))
+	pauses, err := status.ReadPauses(t.Context(), s, name)
+	must(t, err)
+	nodes, err := status.ReadProcesses(t.Context(), s, "payouts")
+	must(t, err)
+	expect(t, "IDs", []any{pauses[0].Ends, nodes["n1"].Paused[0].AutomaticID}, "[[A B] A]")
+}
+
 // readNoPause checks that nothing in the data of a consumer which cannot pause is taken for a pause or a safe limit.
 func readNoPause(t *testing.T, s store.Store) {
 	pauses, err := status.ReadPauses(t.Context(), s, status.GroupName{Name: group})
