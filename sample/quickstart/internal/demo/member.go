@@ -3,6 +3,7 @@ package demo
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -27,6 +28,7 @@ const responseTime = 30 * time.Millisecond
 type member struct {
 	*simulation
 	instance string
+	drains   bool // false for the consumer that is meant to crash
 	client   rocketmq.PushConsumer
 
 	mu       sync.Mutex // guards the fields below
@@ -37,7 +39,7 @@ type member struct {
 
 // join starts a consumer and adds it to the consumer group. drainTimeout is passed to [listener.Options].
 func (s *simulation) join(drainTimeout time.Duration) error {
-	m := &member{simulation: s, instance: store.NewOwner().String()}
+	m := &member{simulation: s, instance: store.NewOwner().String(), drains: drainTimeout != noDrain}
 	newPushConsumer := rocketmq.NewPushConsumer
 	callback := m.consumeWithoutDedup
 	if s.records != nil {
@@ -164,7 +166,8 @@ func (m *member) disconnect() {
 	_ = m.shutDown() // The error only means that handlers are still running.
 }
 
-// stop shuts the consumer down gracefully, unless it has crashed. With deduplication, running handlers finish first.
+// stop shuts the consumer down, unless it has crashed. With deduplication, running handlers finish first, except in the
+// consumer that was meant to crash: an interrupted run can end before its crash.
 func (m *member) stop() error {
 	m.mu.Lock()
 	crashed := m.crashed
@@ -173,7 +176,10 @@ func (m *member) stop() error {
 	if crashed {
 		return nil
 	}
-	return m.shutDown()
+	if err := m.shutDown(); m.drains || !errors.Is(err, dedup.ErrDraining) {
+		return err
+	}
+	return nil
 }
 
 func (m *member) shutDown() error {

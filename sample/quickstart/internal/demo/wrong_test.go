@@ -13,6 +13,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
@@ -45,6 +46,14 @@ func (boastful) Claim(_ context.Context, claims []store.Claim) {
 		claims[i].Result = store.ClaimResult{State: store.Done}
 		claims[i].Err = nil
 	}
+}
+
+// slow takes its time to record a result, so that a consumer is busy whenever it is stopped.
+type slow struct{ store.Store }
+
+func (s slow) Settle(ctx context.Context, settlements []store.Settlement) {
+	time.Sleep(200 * time.Millisecond)
+	s.Store.Settle(ctx, settlements)
 }
 
 func TestFaultyStoreIsDetected(t *testing.T) {
@@ -87,12 +96,12 @@ func TestARunEndsWithItsContext(t *testing.T) {
 	withDedup := false
 	progress := writerFunc(func(line []byte) {
 		withDedup = withDedup || bytes.HasPrefix(line, []byte("with dedup"))
-		if withDedup && bytes.Contains(line, []byte("joins")) {
+		if withDedup && bytes.Contains(line, []byte("is stopped")) {
 			cancel()
 		}
 	})
 	s := demo.Settings{Messages: 1000, Resend: 50}
-	err = demo.Run(ctx, s, records, io.Discard, progress)
+	err = demo.Run(ctx, s, slow{records}, io.Discard, progress)
 	if !errors.Is(err, context.Canceled) || errors.Is(err, dedup.ErrDraining) {
 		t.Errorf("got %v, want context.Canceled and consumers that were stopped in order", err)
 	}
