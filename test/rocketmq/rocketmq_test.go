@@ -68,6 +68,7 @@ func TestRocketMQOnlyFeatures(t *testing.T) {
 		{"a topic is deleted on one of its brokers", []deployment{v5}, true, deletedOnOneBroker},
 		{"deleted offsets are not taken for a new topic or a new group", []deployment{v5, proxy}, false, offsetsDeleted},
 		{"deleted offsets are noticed with other name servers", []deployment{v5, proxy}, true, offsetsAndAddressLost},
+		{"an offset reset skips what a paused consumer had fetched before its stop", direct, false, resetInPause},
 		{"a trimmed queue whose oldest offset seems 0 is not rewound", direct, true, trimmedButFromZero},
 		{"a message that was a retry of another topic gets its retries", all, false, foreignRetryTopic},
 		{"our own retries and dead letters avoid a read-only broker", all, true, readOnlyBroker},
@@ -502,7 +503,6 @@ func offsetsDeleted(f *brokertest.Fixture, d *driver) {
 
 // offsetsAndAddressLost follows the error's remedy, with the request that mqadmin resetOffsetByTime sends.
 func offsetsAndAddressLost(f *brokertest.Fixture, d *driver) {
-	const resetOffsets = 222
 	old := createOldTopic(f)
 	f.Must(f.Consume().Stop())
 	stopped := time.Now().UnixMilli()
@@ -521,12 +521,37 @@ func offsetsAndAddressLost(f *brokertest.Fixture, d *driver) {
 	if f.Failed() {
 		return
 	}
-	d.Ask(d.Masters[d.Broker], resetOffsets, rmqcluster.Fields{
-		"topic": d.Group, "group": d.Group, "timestamp": fmt.Sprint(stopped), "isForce": "true",
-	}, "")
+	d.resetOffsets(stopped)
 	f.Consume()
 	f.AwaitRuns(1, waiting...)
 	f.AwaitRuns(0, old...)
+}
+
+// resetOffsets sends the request of mqadmin resetOffsetByTime. RocketMQ 4.9 rejects it for a stopped group.
+func (d *driver) resetOffsets(unixMilli int64) {
+	const code = 222
+	d.Ask(d.Masters[d.Broker], code, rmqcluster.Fields{
+		"topic": d.Group, "group": d.Group, "timestamp": fmt.Sprint(unixMilli), "isForce": "true",
+	}, "")
+}
+
+// resetInPause follows "Reset offsets" in docs/rocketmq.md. The pause outlasts the restart.
+func resetInPause(f *brokertest.Fixture, d *driver) {
+	f.CreateWithMails(1)
+	c := f.ConsumePausable(true)
+	skipped := f.SendOrders("skipped", 50)
+	f.AwaitMailRetry()
+	between := time.Now().UnixMilli()
+	f.Must(c.Stop())
+	kept := f.SendOrders("kept", 10)
+	if d.on == v4 {
+		d.Commit(int64(len(skipped))) // There, mqadmin looks up the offset and commits it.
+	} else {
+		d.resetOffsets(between)
+	}
+	f.Must(f.ConsumePausable(true).Resume(d.Group))
+	f.AwaitRuns(1, kept...)
+	f.AwaitRuns(0, skipped...)
 }
 
 // trimmedButFromZero has the broker report 0 as the oldest offset of a trimmed queue. It does so for a while after
