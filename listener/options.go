@@ -70,7 +70,7 @@ type Options struct {
 	Sweep         sweep.Options   // how Run deletes expired records
 
 	// PauseAfter pauses a topic automatically when this many different keys have failed in a row; 0, the default, means
-	// never. One message then runs at intervals as a probe, and keeps its retries. The topic resumes when a retry
+	// never. A few messages then run at intervals as probes, and keep their retries. The topic resumes when a retry
 	// succeeds, or this many new messages in a row do.
 	// An orderly listener rejects it. See docs/handlers.md#what-if-the-bank-is-down.
 	PauseAfter int

@@ -241,7 +241,7 @@ func (h *Head) expired(now time.Time) bool { return !h.expires.IsZero() && now.A
 
 // isPaused reports whether the head is only waiting for its topic to resume. The caller holds the lock.
 func (h *Head) isPaused() bool {
-	return h.started.IsZero() && h.why != status.WhyPublishing && h.heads.pauses.IsPaused(h.key.Topic)
+	return h.started.IsZero() && h.why != status.WhyPublishing && h.heads.pauses.IsReported(h.key.Topic)
 }
 
 // checkBacklog records whether a later message waits for the head, and not for a pause. The caller holds the lock.

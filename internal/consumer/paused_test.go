@@ -24,6 +24,8 @@ import (
 
 var errBank = errors.New("the bank is down")
 
+const longestDelay = 2 * time.Hour
+
 // pausing is a running consumer of "orders" and "mails" whose safe limit is an hour, in a bubble.
 type pausing struct {
 	*testing.T
@@ -66,6 +68,7 @@ func withPauses(t *testing.T, o consumer.Options, before, test func(*pausing)) {
 		p := &pausing{T: t, store: &flakyMetadata{monitored: newMonitored()}}
 		b := broker
 		b.Ordered = o.PauseAfter == 0
+		b.MaxRetryAfter = longestDelay
 		b.Decode = func(m message, to *consumer.Message) {
 			broker.Decode(m, to)
 			to.Number = uint64(crc32.ChecksumIEEE([]byte(m.keys)))
@@ -73,6 +76,7 @@ func withPauses(t *testing.T, o consumer.Options, before, test func(*pausing)) {
 		o.Group = "billing"
 		o.Key = key.Keys()
 		o.Policy.Retention = 2 * time.Hour
+		o.Policy.AttemptRetention = 24 * time.Hour
 		o.Logger = slog.New(slog.NewTextHandler(p, nil))
 		p.Consumer = must(consumer.New(b, p.store, o))
 		for _, topic := range []string{"orders", "mails"} {
@@ -177,6 +181,22 @@ func (p *pausing) trip() {
 		p.try(fmt.Sprint("failed-", i, "-", len(p.called())))
 	}
 	p.wantPaused("after the failures", true)
+}
+
+// keepFailing lets a new order fail every 30 seconds.
+func (p *pausing) keepFailing(d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(30 * time.Second) {
+		p.try(fmt.Sprint("failing-", len(p.called())))
+	}
+}
+
+// awaitIdle waits until the automatic pause is idle.
+func (p *pausing) awaitIdle() {
+	p.Helper()
+	time.Sleep(50 * time.Second)
+	p.wantPaused("within a minute", true)
+	time.Sleep(15 * time.Second)
+	p.wantPaused("after a minute", false)
 }
 
 func TestAPausedMessageWaitsBeforeItsClaim(t *testing.T) {
@@ -442,13 +462,13 @@ func TestTheAutomaticPause(t *testing.T) {
 				p.Errorf("got the probes %v, want the new message first", got)
 			}
 		},
-		"a success, and one failure after it, make the next probe due immediately": func(p *pausing) {
+		"a success lets two more untried messages start immediately": func(p *pausing) {
 			time.Sleep(time.Second)
-			for i, err := range []error{nil, nil, errBank, errBank, nil} {
+			for i, err := range []error{nil, errBank, errBank, nil} {
 				p.failWith(err)
 				id := fmt.Sprint(i)
 				p.try(id)
-				if ran := slices.Contains(p.called(), id); ran != (i < 4) {
+				if ran := slices.Contains(p.called(), id); ran != (i < 3) {
 					p.Errorf("order %d: got ran %t", i, ran)
 				}
 			}
@@ -519,8 +539,76 @@ func TestTheAutomaticPause(t *testing.T) {
 				p.Error("a probe ran")
 			}
 		},
-		"it ends at the safe limit, and returns only after a success": func(p *pausing) {
+		"an idle pause has only its ID, and a failure wakes it": func(p *pausing) {
+			id := p.Pauses.List()[0].AutomaticID
+			p.awaitIdle()
+			if got, want := p.Pauses.List()[0], (status.PausedTopic{Topic: "orders", AutomaticID: id}); got != want {
+				p.Errorf("got %+v, want %+v", got, want)
+			}
+			if !p.try("A").Paused {
+				p.Error("the order has used a retry")
+			}
+			p.wantPaused("after a failure", true)
+		},
+		"successes do not wake an idle pause, even if they wait for each other": func(p *pausing) {
+			p.awaitIdle()
+			p.setHandler(func(context.Context, message) error { time.Sleep(6 * time.Second); return nil })
+			go p.deliver(p.Context(), p.item("orders", "A"))
+			p.deliver(p.Context(), p.item("orders", "B"))
+			time.Sleep(time.Minute)
+			p.wantLogged(1, "a topic is paused")
+		},
+		"a probe that hangs wakes an idle pause": func(p *pausing) {
+			p.awaitIdle()
+			p.setHandler(func(context.Context, message) error { time.Sleep(3 * time.Minute); return nil })
+			go p.try("hangs")
+			for range 6 {
+				time.Sleep(25 * time.Second)
+				p.wantPaused("while the probe hangs", true)
+			}
+			time.Sleep(time.Minute)
+		},
+		"it is not idle during a RetryAfter": func(p *pausing) {
+			p.failWith(dedup.RetryAfter(errBank, 5*time.Minute))
+			time.Sleep(time.Second)
+			p.try("A")
+			time.Sleep(5 * time.Minute)
+			p.awaitIdle()
+		},
+		"it is not idle during a manual pause": func(p *pausing) {
+			p.setLocal(true)
+			time.Sleep(30 * time.Minute)
+			p.setLocal(false)
+			p.awaitIdle()
+		},
+		"idle time stops the clock of the safe limit": func(p *pausing) {
+			p.keepFailing(40 * time.Minute)
 			time.Sleep(time.Hour)
+			p.keepFailing(18 * time.Minute)
+			p.wantPaused("before the limit", true)
+			p.keepFailing(2 * time.Minute)
+			p.wantPaused("after the limit", false)
+			p.wantLogged(1, "has ended at its safe limit")
+		},
+		"an idle pause ends five minutes after the longest delay": func(p *pausing) {
+			p.awaitIdle()
+			time.Sleep(longestDelay + 5*time.Minute - 10*time.Second)
+			early := p.Pauses.IsPaused("orders")
+			time.Sleep(10 * time.Second)
+			if !early || p.try("A").Paused || len(p.Pauses.List()) > 0 {
+				p.Errorf("got paused %t before that time and %v after it", early, p.Pauses.List())
+			}
+		},
+		"a forced resume ends an idle pause": func(p *pausing) {
+			p.awaitIdle()
+			p.savePause(0, 0, p.Pauses.List()[0].AutomaticID)
+			time.Sleep(5 * time.Second)
+			if p.try("A").Paused {
+				p.Error("the order is still a probe")
+			}
+		},
+		"it ends at the safe limit, and returns only after a success": func(p *pausing) {
+			p.keepFailing(time.Hour)
 			p.wantPaused("at the limit", false)
 			p.wantLogged(1, "level=ERROR")
 			for i := range 10 {

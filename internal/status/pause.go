@@ -80,6 +80,7 @@ type PausedTopic struct {
 	Automatic time.Time `json:"automatic,omitzero"` // when the pause after PauseAfter failures ends at the latest
 
 	// AutomaticID identifies the automatic pause; see [Pause].Ends. A process that omits it ignores a forced resume.
+	// Without Automatic, that pause is idle, and does not count as a cause.
 	AutomaticID string `json:"automatic_id,omitempty"`
 
 	Running int  `json:"running,omitempty"` // the topic's handlers that have not finished yet

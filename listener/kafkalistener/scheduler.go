@@ -25,9 +25,9 @@ type scheduler struct {
 	needMore   sync.Cond  // signaled when hasRoom becomes true
 	allBusy    sync.Cond  // signaled when shouldClaimAhead may have become true, or the scheduler is closed
 	ready      queue
-	claimed    []claimedItem         // items that were ready, and wait for a worker with an early claim
-	ahead      int                   // the number of those items, and of the items whose early claim is in flight
-	held       map[string]*heldItems // by paused topic
+	claimed    []claimedItem // items that were ready, and wait for a worker with an early claim
+	ahead      int           // the number of those items, and of the items whose early claim is in flight
+	held       map[heldQueue][]heldItem
 	buffer     buffer
 	partitions map[topicPartition]*partition
 	running    int // the number of items that occupy a worker
@@ -42,7 +42,7 @@ type topicPartition struct {
 func newScheduler(o Options, isPaused func(topic string) bool) *scheduler {
 	s := &scheduler{order: o.Order, window: o.Window, parallel: o.Parallel, partitions: map[topicPartition]*partition{}}
 	s.isPaused = isPaused
-	s.held = map[string]*heldItems{}
+	s.held = map[heldQueue][]heldItem{}
 	s.buffer.limit = int64(o.BufferMB) << 20
 	s.wake.L = &s.mu
 	s.needMore.L = &s.mu

@@ -34,6 +34,7 @@ func RunPauses(t *testing.T, b Broker) {
 	if b.HasPauseAfter {
 		all = append(all, scenario{name: "failures pause a topic until a retry succeeds", run: automaticPause},
 			scenario{name: "orders that need no bank do not end its pause", run: mixedTopic},
+			scenario{name: "orders that always fail do not take all probes", run: badOrdersFirst},
 			scenario{name: "a probe that charges and times out is verified", run: probeTimesOut})
 	}
 	if tier.Current() == tier.Long {
@@ -358,6 +359,7 @@ func RejectPauseAfter(f *Fixture) {
 type bank struct {
 	mu       sync.Mutex // guards the fields below
 	up       bool
+	declined []string       // the orders that fail even then
 	timeouts int            // how many of the next charges lose their response
 	rejected int            // the calls while it was down
 	charges  map[string]int // by order
@@ -372,7 +374,7 @@ func (b *bank) charge(id string) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.up {
+	if !b.up || slices.Contains(b.declined, id) {
 		b.rejected++
 		return ErrHandler
 	}
@@ -382,6 +384,12 @@ func (b *bank) charge(id string) error {
 		return context.DeadlineExceeded
 	}
 	return nil
+}
+
+func (b *bank) decline(ids []string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.declined = ids
 }
 
 func (b *bank) verify(_ context.Context, k dedup.Key) (dedup.Verdict, error) {
@@ -493,6 +501,17 @@ func mixedTopic(f *Fixture) {
 	b.reopen(0)
 	f.awaitCharges(b, ids)
 	f.awaitPaused(c, false)
+}
+
+// In badOrdersFirst, all orders are retries when the bank returns, and those that always fail are ahead.
+func badOrdersFirst(f *Fixture) {
+	b := &bank{charges: map[string]int{}}
+	_, bad := pauseByFailures(f, b)
+	b.decline(bad)
+	healthy := f.sendUnrelated("healthy", 2)
+	f.Await("the healthy orders to fail", func() bool { return f.Runs()[healthy[0]] > 0 && f.Runs()[healthy[1]] > 0 })
+	b.reopen(0)
+	f.awaitChargedOnce(b, healthy)
 }
 
 func probeTimesOut(f *Fixture) {

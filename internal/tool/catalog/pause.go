@@ -85,8 +85,8 @@ var (
 	}
 	ResumeUsesRetries = &Code{
 		en: "failing messages use up their retries again, and can become dead letters; the topic cannot pause itself " +
-			"until a message has succeeded",
-		zh: "失败的消息会重新消耗重试次数，可能成为死信；在有消息成功之前，该 Topic 不会再自动暂停",
+			"until a message has succeeded, or no new one has failed for 15 minutes",
+		zh: "失败的消息会重新消耗重试次数，可能成为死信；要等到有消息成功，或连续 15 分钟没有新消息失败，该 Topic 才会再次自动暂停",
 	}
 	ResumeIgnored = &Code{
 		en: "too old to obey a forced resume, so upgrade or restart: $1",
