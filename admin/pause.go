@@ -35,7 +35,7 @@ type Instance struct {
 
 	Running   int       // the handlers of the paused topic that have not finished yet
 	Local     bool      // the program has called Pause on its listener
-	Automatic time.Time // when the pause after Options.PauseAfter failures ends at the latest; zero if there is none
+	Automatic time.Time // when the pause after Options.PauseAfter reaches its safe limit; zero if none, or idle
 }
 
 // Pause pauses a topic in all instances of the consumer group, and waits until they confirm it. It uses c's Who,

@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/pause"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
@@ -567,6 +568,34 @@ func TestTheAutomaticPause(t *testing.T) {
 				p.wantPaused("while the probe hangs", true)
 			}
 			time.Sleep(time.Minute)
+		},
+		"a duplicate in a batch does not count as a probe that hangs": func(p *pausing) {
+			p.failWith(nil)
+			time.Sleep(time.Second)
+			p.try("A")
+			copies := []*consumer.Item[message]{p.item("orders", "B"), p.item("orders", "B")}
+			p.ProcessEach(p.Context(), copies, 2, func(*consumer.Item[message]) {})
+			p.awaitIdle()
+		},
+		"a success in an idle pause gives the next outage the whole safe limit": func(p *pausing) {
+			p.keepFailing(50 * time.Minute)
+			time.Sleep(5 * time.Minute)
+			p.failWith(nil)
+			p.try("healthy")
+			p.failWith(errBank)
+			p.keepFailing(50 * time.Minute)
+			p.wantPaused("in the second outage", true)
+		},
+		"the retries of a key count again long after a forced resume": func(p *pausing) {
+			p.savePause(0, 0, p.Pauses.List()[0].AutomaticID)
+			ids := p.called()
+			for _, paused := range []bool{false, false, true} {
+				time.Sleep(map[bool]time.Duration{false: longestDelay, true: 2 * longestDelay}[paused])
+				for _, id := range ids {
+					p.Pauses.Record(pause.Delivery{Key: p.item("orders", id).Delivery.Key, Tried: true, Result: pause.Failed})
+				}
+				p.wantPaused("after the retries", paused)
+			}
 		},
 		"it is not idle during a RetryAfter": func(p *pausing) {
 			p.failWith(dedup.RetryAfter(errBank, 5*time.Minute))

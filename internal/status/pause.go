@@ -77,7 +77,7 @@ type PausedTopic struct {
 
 	Local     bool      `json:"local,omitempty"`    // its code has called Pause
 	Group     string    `json:"group,omitempty"`    // the ID of the [Pause] that it obeys
-	Automatic time.Time `json:"automatic,omitzero"` // when the pause after PauseAfter failures ends at the latest
+	Automatic time.Time `json:"automatic,omitzero"` // when the automatic pause reaches its safe limit
 
 	// AutomaticID identifies the automatic pause; see [Pause].Ends. A process that omits it ignores a forced resume.
 	// Without Automatic, that pause is idle, and does not count as a cause.

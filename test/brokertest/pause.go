@@ -359,7 +359,7 @@ func RejectPauseAfter(f *Fixture) {
 type bank struct {
 	mu       sync.Mutex // guards the fields below
 	up       bool
-	declined []string       // the orders that fail even then
+	declined []string       // the orders that fail even while it is up
 	timeouts int            // how many of the next charges lose their response
 	rejected int            // the calls while it was down
 	charges  map[string]int // by order

@@ -11,7 +11,7 @@ const (
 
 // idler knows whether an automatic pause is idle, which means that nothing fails or hangs. An idle pause is not
 // reported, and does not count toward the safe limit. It still admits only probes, because the service may still be
-// down, and the retries only slow.
+// down while no retry is due.
 type idler struct {
 	busyUntil time.Time
 	running   int       // the probes that have not returned
@@ -20,7 +20,7 @@ type idler struct {
 	spent     time.Duration // of the safe limit, before the pause became idle
 }
 
-// keepBusy notes that a message is expected to ask again after a delay.
+// keepBusy keeps the pause from becoming idle for delay plus quietTime.
 func (i *idler) keepBusy(delay time.Duration) {
 	if until := time.Now().Add(delay + quietTime); until.After(i.busyUntil) {
 		i.busyUntil = until
@@ -39,10 +39,10 @@ func (s *Topics) checkIdle(t *topic) {
 		t.idle = true
 		t.idleSince = now
 		t.spent = now.Sub(t.since)
-		s.ended(t, "no message has failed for a minute")
+		s.ended(t, "no message has failed for a minute; one failure pauses it again")
 	case !idle && t.idle:
 		t.idle = false
-		s.began(t, now.Add(-t.spent), "cause", "PauseAfter, because a message fails again")
+		s.began(t, now.Add(-t.spent), "cause", "PauseAfter, because a probe has failed or is slow")
 	case idle && t.running == 0 && now.Sub(t.idleSince) >= s.options.LongestDelay(t.name)+idleMargin:
 		t.automatic = false
 	}

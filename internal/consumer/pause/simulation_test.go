@@ -45,7 +45,8 @@ type scenario struct {
 	Size    int64         // of a message
 
 	Bad, Burst int           // how many orders always fail, and how many healthy ones arrive as an outage starts
-	Gap        time.Duration // between further orders, on average; 0 if there are none
+	Gap        time.Duration // between further orders or bunches, on average; 0 if there are none
+	Bunch      int           // how many of them arrive together
 	Free       float64       // the share of those that needs no bank
 	Channel    float64       // the share of the others whose channel never returns
 	Duplicates float64
@@ -77,10 +78,10 @@ func newScenario(seed uint64) scenario {
 		Bad: oneOf(r, 0, 0, 1, 15, 60), Burst: oneOf(r, 12, 40, 200), Gap: oneOf(r, 0, 0, m, 5*s, s),
 		Free: oneOf(r, 0, 0, 0.2, 0.5), Duplicates: oneOf(r, 0, 0, 0.8), Outage: oneOf(r, 5*s, 100*s, 5*m, 15*m),
 		Failure: oneOf(r, 5*ms, 5*ms, 5*s, 40*s), RetryAfter: oneOf(r, 0, 0, 0, 20*s, 3*m),
-		Retries: oneOf(r, 8, 15), RetryDelay: oneOf(r, s, 10*s, 10*s, 2*m),
+		Bunch: 1, Retries: oneOf(r, 8, 15), RetryDelay: oneOf(r, s, 10*s, 10*s, 2*m),
 	}
 	c.Outage += time.Duration(r.IntN(5000)) * ms
-	switch r.IntN(7) {
+	switch r.IntN(8) {
 	case 0: // The bank returns without one channel.
 		c.Gap = oneOf(r, 40*ms, 200*ms)
 		c.Channel = oneOf(r, 0.1, 0.3)
@@ -101,6 +102,13 @@ func newScenario(seed uint64) scenario {
 		c.Members, c.Burst, c.Size = 1, 40, 500
 		c.Outage = 15 * m
 		c.Retries = 3
+		if r.IntN(2) == 0 {
+			c.Gap, c.Bunch, c.Outage = 4*m, 40, time.Hour
+		}
+	case 5: // only an outage
+		c.Bad, c.Free, c.Duplicates, c.Size = 0, 0, 0, 500
+		c.Members, c.Burst = oneOf(r, 1, 1, 2), oneOf(r, 12, 1000)
+		c.Failure = 5 * ms
 	}
 	return c
 }
@@ -129,7 +137,7 @@ func (s scenario) trafficEnd() time.Duration {
 	return s.lastFault() + 10*time.Minute
 }
 
-// end allows for healthy orders that end each pause just before its safe limit. The bad ones then use a retry each time.
+// end allows for healthy orders that end each pause just before its safe limit. The bad ones then use one retry each.
 func (s scenario) end() time.Duration { return s.lastFault() + 20*time.Hour }
 
 func (w *world) wantsDeadLetters() bool { return (w.Force || w.ShortLimit) && w.open[bad] > 0 }
@@ -156,6 +164,9 @@ func (w *world) checkStart(m *member, o *order, d pause.Delivery) {
 		return
 	}
 	w.returned = true
+	if w.bads == 0 && w.Free == 0 && !o.Tried && len(m.untried) > 300 {
+		w.after(w.Failure+time.Second, func() { w.checkResumed(m) })
+	}
 	bound := time.Minute + time.Duration(w.bads+1)*2*w.round()
 	w.within(everyOrder, w.now-max(w.since, o.due), bound, "a healthy order ran")
 	w.longest = max(w.longest, w.now-max(w.since, o.sent))
@@ -179,13 +190,21 @@ func (w *world) checkCalls(m *member, d pause.Delivery) {
 	}
 }
 
-// checkRejected checks that the first order to ask ends an outage.
+// checkRejected checks the invariant quickEnd.
 func (w *world) checkRejected(o *order) {
 	if w.down || w.returned || w.bads > 0 || w.Members > 1 || slices.ContainsFunc(w.members, (*member).isRunning) {
 		return
 	}
 	interval := min(max((w.Outage+w.Failure)/20, 100*time.Millisecond), 4*time.Second)
 	w.within(quickEnd, w.now-w.since, w.Failure+interval+300*time.Millisecond, "order "+o.Key.ID+" was still held")
+}
+
+// checkResumed checks that a large backlog does not have to run as probes.
+func (w *world) checkResumed(m *member) {
+	w.tally["order of a large backlog"]++
+	if m.IsPaused(topic) && w.bads == 0 {
+		w.fail(quickEnd, "a member with a large backlog has not resumed")
+	}
 }
 
 func (m *member) isRunning() bool { return m.running != [2]int{} }
@@ -201,7 +220,7 @@ func (w *world) checkReported(m *member) {
 func (w *world) checkGiveUp(m *member, why string) {
 	w.tally[why]++
 	if m.gaveUp++; m.gaveUp > min(w.Members, 2) {
-		w.fail(badOrdersEnd, "a member has given up %d times, lastly at a %s", m.gaveUp, why)
+		w.fail(badOrdersEnd, "a member has given up %d times, most recently at a %s", m.gaveUp, why)
 	}
 }
 
@@ -251,7 +270,6 @@ func TestRandomSchedulesOfAutomaticPauses(t *testing.T) {
 	}
 }
 
-// The manual's figures come from here.
 func TestTypicalAutomaticPauses(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
@@ -270,7 +288,7 @@ func TestTypicalAutomaticPauses(t *testing.T) {
 			s.Members = cmp.Or(s.Members, 1)
 			s.Outage = cmp.Or(s.Outage, 100*time.Second)
 			s.Failure = cmp.Or(s.Failure, 5*ms)
-			s.Retries, s.RetryDelay = 15, 10*time.Second
+			s.Bunch, s.Retries, s.RetryDelay = 1, 15, 10*time.Second
 			w := simulate(t, s, map[string]int{})
 			if len(w.broken) > 0 {
 				t.Errorf("%q", w.broken)

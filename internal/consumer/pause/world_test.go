@@ -172,18 +172,23 @@ func (w *world) traffic() {
 		return
 	}
 	w.after(time.Duration(w.random.ExpFloat64()*float64(w.Gap)), func() {
-		switch {
-		case w.random.Float64() < w.Duplicates:
-			w.send(duplicate)
-		case w.random.Float64() < w.Free:
-			w.send(free)
-		case w.random.Float64() < w.Channel:
-			w.send(bad)
-		default:
-			w.send(healthy)
+		for range w.Bunch {
+			w.send(w.randomKind())
 		}
 		w.traffic()
 	})
+}
+
+func (w *world) randomKind() kind {
+	switch {
+	case w.random.Float64() < w.Duplicates:
+		return duplicate
+	case w.random.Float64() < w.Free:
+		return free
+	case w.random.Float64() < w.Channel:
+		return bad
+	}
+	return healthy
 }
 
 // tick looks at the members every second, and forces a resume where the scenario has one.
@@ -202,6 +207,9 @@ func (w *world) tick() {
 		case <-m.changed:
 			w.poll(m)
 		default:
+			if !w.down && !w.returned { // A rejection shows that the outage has not ended for this member.
+				w.poll(m)
+			}
 		}
 	}
 	beforeOutage := w.Again && w.now > w.Outage+againAfter/3 && w.now < w.lastFault()

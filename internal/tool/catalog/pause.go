@@ -85,7 +85,7 @@ var (
 	}
 	ResumeUsesRetries = &Code{
 		en: "failing messages use up their retries again, and can become dead letters; the topic cannot pause itself " +
-			"until a message has succeeded, or no new one has failed for 15 minutes",
+			"until a message succeeds, or 15 minutes pass without a new message failing",
 		zh: "失败的消息会重新消耗重试次数，可能成为死信；要等到有消息成功，或连续 15 分钟没有新消息失败，该 Topic 才会再次自动暂停",
 	}
 	ResumeIgnored = &Code{
