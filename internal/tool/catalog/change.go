@@ -207,6 +207,10 @@ var (
 		en: "Consumers are in shadow mode, so retries and duplicates of a done key still run.",
 		zh: "消费者处于影子模式，已完成幂等键的重试和重复消息仍会执行。",
 	}
+	SkipsUnset = &Code{
+		en: "The ID looks unset. Until the record expires or is forgotten, every order with this key is skipped.",
+		zh: "这个 ID 像是忘了赋值。在记录过期或被删除之前，带这个键的订单都会被跳过。",
+	}
 	NoFingerprint = &Code{
 		en: "A key was marked as done without a fingerprint, because its failed messages differ or cannot be read, or " +
 			"the fingerprint setting has changed. Any message with that key is skipped, and is not a conflict.",

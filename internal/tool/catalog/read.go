@@ -33,6 +33,25 @@ var (
 		en: "this says nothing about the orders of topics whose key setting cannot produce this ID: $1",
 		zh: "以下幂等键配置不会生成这个业务键，所以这个结果不适用于这些 Topic 的订单：$1",
 	}
+	DoneNotSearched = &Code{
+		en: "done keys that have this ID as one field were not searched in these topics, so look them up by the whole " +
+			"key: $1",
+		zh: "以下 Topic 的幂等键由模板生成，没有按字段查找其中已完成的键，请写全业务键再查：$1",
+	}
+	FailuresUnlisted = &Code{
+		en: "the store does not list all dead letters and retrying messages",
+		zh: "存储中登记的死信和待重试消息不全",
+	}
+	DigestsNotSearched = &Code{
+		en: "keys that are listed only as hashes could not be searched: $1",
+		zh: "有 $1 个键只登记了哈希值，无法按字段查找",
+	}
+	UnsetID = &Code{
+		en: "the ID looks unset, so different orders may share this key: fix the producer, undo nothing, and dismiss " +
+			"each dead letter only after it was resent with its ID",
+		zh: "这个 ID 像是忘了赋值，不同的订单可能共用了这个键：请修正生产者，不要撤销任何操作，" +
+			"每条死信都要等带上正确的 ID 重发之后再忽略",
+	}
 	MissingTag = &Code{
 		en: "the key has no tag, but all known records of its topic have one: add the message's tag, as in $1",
 		zh: "这个幂等键没有 Tag，而该 Topic 已知的记录都有 Tag：请补上消息的 Tag，例如 $1",

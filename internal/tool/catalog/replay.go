@@ -55,6 +55,10 @@ var (
 		zh: "消息 $1 的指纹与已执行的消息不同：如果它有误，请忽略它；如果以它为准，请先撤销之前的业务操作，" +
 			"用新的业务键重发，再忽略这一条；$2",
 	}
+	OtherOrder = &Code{
+		en: "message $1 differs from the message that already ran, and $2",
+		zh: "消息 $1 与已执行的消息不同，而且$2",
+	}
 	ReplayAnother = &Code{
 		en:   "to replay another message, set Change.MessageID",
 		tool: "to replay another message, use --message-id",

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 )
 
@@ -51,6 +52,20 @@ func (k *Known) KeySettings(application, topic string) (all []KeySetting) {
 	return all
 }
 
+// KeyExpressions returns the key expressions of a topic, including those of consumers that have stopped.
+func (k *Known) KeyExpressions(application, topic string) (all []string) {
+	for _, s := range k.KeySettings(application, topic) {
+		all = append(all, s.Expression)
+	}
+	for _, v := range k.earlier {
+		if values := v.Topic(topic); values != nil && v.Application == application {
+			all = append(all, values["key"])
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
 // CanProduce reports whether a message can get this ID under the setting, or under one of the older expressions. It
 // returns false only if that is certain.
 func (s KeySetting) CanProduce(id string, older []string) bool {
@@ -75,9 +90,6 @@ const (
 	rocketMQDefault = `[0-9A-Fa-f]{16,}:.*:-?\w+|.*:[0-9a-f]{32}`
 )
 
-// templatePart matches a literal brace, a placeholder or constant text in a key template.
-var templatePart = regexp.MustCompile(`\{\{|\}\}|\{[^{}]*\}|[^{}]+`)
-
 // pattern returns a regular expression that matches at least all IDs that a key expression can produce.
 func (s KeySetting) pattern(expression string) string {
 	_, err := key.Parse(expression, nil) // It fails for a Go function, and for the syntax of a later version.
@@ -86,20 +98,20 @@ func (s KeySetting) pattern(expression string) string {
 		return kafkaDefault
 	case expression == "default" && s.broker != "":
 		return rocketMQDefault
-	case expression == "body":
-		return bodyHash
-	case err != nil || !strings.Contains(expression, "{"):
+	case err != nil:
 		return anyValue
 	}
-	return templatePart.ReplaceAllStringFunc(expression, func(part string) string {
+	t, _ := keyexpr.Split(expression) // Parse has split it, too.
+	var pattern strings.Builder
+	for i, text := range t.Texts {
+		pattern.WriteString(regexp.QuoteMeta(text))
 		switch {
-		case part == "{{" || part == "}}":
-			return regexp.QuoteMeta(part[:1])
-		case part == "{body}":
-			return bodyHash
-		case part[0] == '{':
-			return anyValue
+		case i == len(t.Placeholders):
+		case t.Placeholders[i] == "body":
+			pattern.WriteString(bodyHash)
+		default:
+			pattern.WriteString(anyValue)
 		}
-		return regexp.QuoteMeta(part)
-	})
+	}
+	return pattern.String()
 }

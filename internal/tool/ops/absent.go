@@ -25,8 +25,7 @@ type Mismatch struct {
 // its tag is ignored. The ID of an open dead letter always matches.
 func (a *Admin) CheckID(ctx context.Context, k store.Key) (Mismatch, error) {
 	known, err := a.known(ctx)
-	isDigest := store.Key{ID: k.ID}.Bounded().ID != k.Bounded().ID
-	if err != nil || isDigest || k.ID == "" {
+	if err != nil || isDigest(k) || k.ID == "" {
 		return Mismatch{}, err
 	}
 	all := known.KeySettings(cmp.Or(k.Application, a.Application()), k.Topic)

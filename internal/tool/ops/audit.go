@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
@@ -363,7 +364,7 @@ func (au *auditor) triage(it *auditItem, q store.DoneQuery) {
 		au.decide(it, auditDone, "")
 	case it.queue.Committed >= 0 && it.offset >= it.queue.Committed && !au.openDead[it.inventoryID()]:
 		au.decide(it, auditPending, "")
-	case done && t.skipsConflicts(it):
+	case done && t.skipsConflicts(it) && !keyexpr.IsUnset(it.key.ID): // An unset ID is never skipped.
 		au.decide(it, auditDone, "its key is done with a different fingerprint")
 	default:
 		au.keep(*it)

@@ -381,6 +381,12 @@ func TestAuditRaisesAlarmOnlyAsLastResort(t *testing.T) {
 			during(func(s *status.AuditSettings) { s.SkipConflicts = true })(g)
 			g.complete(&g.Messages[0], 2)
 		}},
+		{"a conflict of an unset ID is never skipped", "dead", "", func(g *group) {
+			during(func(s *status.AuditSettings) { s.SkipConflicts = true })(g)
+			g.Messages[0].Key.ID = "0"
+			g.complete(&g.Messages[0], 2)
+			g.copyTo(inspect.DeadLetterTopic, &g.Messages[0])
+		}},
 		{"an unreadable dead-letter queue", "cannot_tell", "not be read", func(g *group) { g.send("A"); g.unreadable = inspect.DeadLetterTopic }},
 		{"an unreadable retry topic", "cannot_tell", "not be read", func(g *group) { g.send("A"); g.unreadable = inspect.RetryTopic }},
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/steps"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
@@ -23,8 +24,19 @@ func conflicts(m *inspect.Message, r store.Record) bool {
 
 // conflictError rejects the replay of a conflicting message. The replay would replace the record of another message,
 // or continue its steps, and the operator may not know that.
-func conflictError(messageID string) error {
+func conflictError(k store.Key, messageID string) error {
+	if keyexpr.IsUnset(k.ID) {
+		return catalog.OtherOrder.With(printable.Line(messageID), catalog.UnsetID)
+	}
 	return catalog.Conflict.With(printable.Line(messageID), catalog.ReplayAnother)
+}
+
+// UnsetID returns a warning if the entry's ID looks as if the producer had not set it, and otherwise nil.
+func (e Entry) UnsetID() catalog.Text {
+	if keyexpr.IsUnset(e.Key.ID) {
+		return catalog.UnsetID
+	}
+	return nil
 }
 
 // markConflicts sets Conflict in each message whose fingerprint differs from the one in its key's record.

@@ -3,6 +3,7 @@ package ops_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -184,6 +185,58 @@ func TestAnIDThatOnlySomeTopicsCanHaveGetsANote(t *testing.T) {
 		if err != nil || !errors.Is(got.Note, want.Note) || !errors.Is(got.Reason, want.Reason) {
 			t.Errorf("topic %q: got %v, %v, want %v", topic, got, err, want)
 		}
+	}
+}
+
+func TestRelatedKeysHaveTheIDAsOneWholeField(t *testing.T) {
+	const typed = "{json:type}/{json:no}"
+	for name, c := range map[string]struct{ expression, older, dead, id, want string }{
+		"the last field":       {typed, "", "refunded/A1 paid/A11 paid/A2", "A1", "refunded/A1"},
+		"a key is listed once": {typed, "", "7/A1 7/A1 17/A1", "7", "7/A1"},
+		"escapes are undone":   {typed, "", "7%2F%25/A1 7/%", "7/%", "7%2F%25/A1"},
+		"a version prefix":     {"v2:{json:no}", "", "v2:A1 A1", "A1", "v2:A1"},
+		"constant text":        {"v2/{json:no}", "", "v2/A1", "v2", ""},
+		"the topic or the tag": {"{topic}/{tag}/{json:no}", "", "t/t/A1 t/x/t", "t", "t/x/t"},
+		"no template":          {"json:no", "", "paid/A1 A1", "A1", ""},
+		"alternatives":         {"{json:type}/{json:id || json:no}", "", "paid/A1", "A1", "paid/A1"},
+		"a stopped version":    {"v2:{json:no}", typed, "paid/A1", "A1", "paid/A1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newDeadLetterFixture(t)
+				f.run(status.Values{"key": c.older})
+				time.Sleep(time.Hour)
+				f.run(status.Values{"key": c.expression})
+				for id := range strings.FieldsSeq(c.dead) {
+					f.add(id, inspect.Message{}, &status.Failure{})
+				}
+				r := f.admin.Related(t.Context(), "", c.id, nil)
+				var got []string
+				for _, e := range r.Keys {
+					got = append(got, e.Key.ID)
+				}
+				if strings.Join(got, " ") != c.want || r.Count != len(got) || r.Unseen != nil {
+					t.Errorf("got %q of %d and %v, want %q", got, r.Count, r.Unseen, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestRelatedKeysAreOpenAndBounded(t *testing.T) {
+	f := newDeadLetterFixture(t)
+	f.run(status.Values{"key": "{json:shop}/{json:no}"})
+	for i := range 25 {
+		f.add(fmt.Sprint("7/", i), inspect.Message{}, &status.Failure{})
+	}
+	f.check(f.apply(ops.Dismiss, false, f.list().Open[0]))
+	f.add("7/"+strings.Repeat("x", 60_000), inspect.Message{}, &status.Failure{})
+	r := f.admin.Related(t.Context(), "", "7", nil)
+	if r.Count != 24 || len(r.Keys) != 20 || !errors.Is(errors.Join(r.Unseen...), catalog.DigestsNotSearched) {
+		t.Errorf("got %d of %d and %v, want 20 of 24 and a note about the long key", len(r.Keys), r.Count, r.Unseen)
+	}
+	if r := f.admin.Related(t.Context(), "other", "7", nil); r.Count > 0 || r.Note() != nil {
+		t.Errorf("got %+v for another topic, want nothing", r)
 	}
 }
 

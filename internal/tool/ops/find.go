@@ -142,10 +142,14 @@ func (a *Admin) reportsAllScopes(ctx context.Context) (bool, error) {
 
 // openMessages returns the retrying messages and the open dead letters that the inventory lists for s.Topic and s.ID.
 func (rd reader) openMessages(ctx context.Context, s Selection) ([]status.Failure, error) {
-	list, err := status.ReadInventory(ctx, rd.store, rd.application)
-	return slices.DeleteFunc(list.Entries, func(m status.Failure) bool {
-		return m.State != status.Open || !s.matches(&Entry{Key: m.Key})
-	}), err
+	list, err := readInventory(ctx, rd.store, rd.application)
+	var open []status.Failure
+	for _, m := range list.Entries {
+		if m.State == status.Open && s.matches(&Entry{Key: m.Key}) {
+			open = append(open, m)
+		}
+	}
+	return open, err
 }
 
 // getEach returns the entries of the keys, sorted and each once.

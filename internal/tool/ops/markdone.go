@@ -123,6 +123,9 @@ func (c Change) doneFingerprint(e Entry) (_ store.Fingerprint, warning catalog.T
 	}
 	messages := c.failed.byKey[e.Key.Bounded()]
 	if !slices.ContainsFunc(messages, func(m status.Failure) bool { return m.Fingerprint != 0 }) {
+		if e.UnsetID() != nil {
+			return 0, catalog.SkipsUnset
+		}
 		return 0, nil
 	}
 	last := e.Record.Owner.Message()

@@ -155,7 +155,7 @@ func (rc *replayChecker) checkDone(ctx context.Context, s *keyChange) error {
 	case now.Status != store.StatusDone:
 		s.Err = catalog.Changed
 	case l != nil:
-		s.Err = catalog.And.With(catalog.AlreadyDone, conflictError(l.messageID()))
+		s.Err = catalog.And.With(catalog.AlreadyDone, conflictError(l.Key, l.messageID()))
 	}
 	s.Skipped = s.Err == nil
 	return err
@@ -302,7 +302,7 @@ func (s *keyChange) checkNamed(c Change) {
 	case otherKey && !c.Force:
 		s.Err = needsForce(catalog.RanUnderOtherKey.With(s.deadLetter.Key.String()))
 	case s.Entry.Status == Done && (differs || conflicts(s.message, r)):
-		s.Err = conflictError(s.message.ID)
+		s.Err = conflictError(s.Entry.Key, s.message.ID)
 	case s.Entry.Status == Done:
 		s.Skipped = true
 	case s.deadLetter != nil && s.deadLetter.State != status.Open:

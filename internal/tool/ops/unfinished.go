@@ -257,7 +257,7 @@ func (rd reader) retrying(ctx context.Context) (status.Inventory, error) {
 // CheckAbsent reports whether the inventory lists an open dead letter for a key without a record, with any tag, or
 // with k.ID as its message ID. It returns an error if the key may be retrying although it is not listed.
 func (a *Admin) CheckAbsent(ctx context.Context, k store.Key) (isDeadLetter bool, _ error) {
-	list, err := status.ReadInventory(ctx, a.store, k.Application)
+	list, err := readInventory(ctx, a.store, k.Application)
 	s := Selection{Topic: k.Topic, ID: k.ID}
 	isDeadLetter = slices.ContainsFunc(list.Entries, func(m status.Failure) bool {
 		return m.OpenDeadLetter() && (m.MessageID == k.ID || s.matches(&Entry{Key: m.Key}))

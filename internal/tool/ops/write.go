@@ -145,7 +145,7 @@ func (w writer) reread(ctx context.Context, c Change, s *keyChange) error {
 		return w.checkStillDead(ctx, c, s.Entry)
 	}
 	if c.Action == Replay && conflicts(s.message, now) {
-		return conflictError(s.message.ID)
+		return conflictError(s.Entry.Key, s.message.ID)
 	}
 	if c.Action == Replay && now.Steps != "" && rejectsAllClaims(now) {
 		return catalog.WouldLoseSteps
