@@ -586,6 +586,23 @@ func TestTheAutomaticPause(t *testing.T) {
 			p.keepFailing(50 * time.Minute)
 			p.wantPaused("in the second outage", true)
 		},
+		"a slow bad retry reaches the safe limit although new orders succeed": func(p *pausing) {
+			for minute := 0; p.Pauses.IsPaused("orders"); minute += 3 {
+				time.Sleep(3 * time.Minute)
+				if minute == 90 {
+					p.failWith(nil)
+					p.try("healthy")
+					p.failWith(errBank)
+				}
+				it := p.item("orders", "bad")
+				it.Tried = true
+				p.Process(p.Context(), []*consumer.Item[message]{it}, 1)
+				if minute > 200 {
+					p.Fatal("the pause has not reached its limit")
+				}
+			}
+			p.wantLogged(1, "has ended at its safe limit")
+		},
 		"the retries of a key count again long after a forced resume": func(p *pausing) {
 			p.savePause(0, 0, p.Pauses.List()[0].AutomaticID)
 			ids := p.called()
