@@ -73,7 +73,11 @@ linters:
         keys-know-no-broker:
           list-mode: strict
           files: ["${config-path}/dedup/key/*.go", "!$test"]
-          allow: [$gostd, github.com/tidwall/gjson, github.com/rocketmq-dedup/rocketmq-dedup-go/dedup$]
+          allow:
+            - $gostd
+            - github.com/tidwall/gjson
+            - github.com/rocketmq-dedup/rocketmq-dedup-go/dedup$
+            - github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr
         no-third-party-code:
           list-mode: strict
           files:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/internal/protocol"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/loglimit"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -126,6 +127,7 @@ func (e *Event) attrs() []slog.Attr {
 	add(e.RetryAfter > 0, slog.Duration("retry_after", e.RetryAfter))
 	add(e.completion != 0, slog.String("completion", e.completion.String()))
 	add(e.Redelivered, slog.Bool("redelivered", true))
+	add(e.Conflict && keyexpr.IsUnset(e.Key.ID), slog.String("hint", "the ID looks unset, so this is another order"))
 	add(e.Fallback, slog.Bool("fallback_key", true))
 	add(e.Unprotected, slog.Bool("unprotected", true))
 	add(e.Shadow, slog.Bool("shadow", true))

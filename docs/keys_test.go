@@ -36,6 +36,26 @@ func Example_key() {
 	// sent back
 }
 
+func Example_renamedField() {
+	options := listener.Options{Key: key.FirstOf(key.JSON("order.id"), key.JSON("order.no"))}
+	printKeys(options, "orders", `{"order":{"no":"A1"}}`, `{"order":{"id":"A1"}}`, `{"order":{"id":0}}`)
+	// Output:
+	// run billing:orders::A1
+	// acknowledged
+	// acknowledged
+	// sent back
+}
+
+func Example_unsetID() {
+	options := listener.Options{Key: key.JSON("id"), Policy: dedup.Policy{OnConflict: dedup.SkipConflict}}
+	printKeys(options, "orders", `{"id":0,"sku":1}`, `{"id":0,"sku":1}`, `{"id":0,"sku":2}`)
+	// Output:
+	// run billing:orders::0
+	// acknowledged
+	// acknowledged
+	// dead
+}
+
 func Example_twoKeys() {
 	orders := key.Topic{Name: "orders", Key: key.JSON("order.no")}
 	refunds := key.Topic{Name: "refunds", Key: key.JSON("refund.id")}

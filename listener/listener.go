@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/keycheck"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
@@ -158,7 +159,7 @@ func NewDedupConcurrentListener(group string, s store.Store, o Options) (*DedupC
 
 func isMessageID(f *key.Extractor) bool {
 	expression, _ := f.Expression() // The options have been validated.
-	return expression == "message_id"
+	return keyexpr.OnlyReads(expression, "message_id")
 }
 
 func (l *base) init(group string, s store.Store, o Options, callback callbackFactory) error {

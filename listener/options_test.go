@@ -212,6 +212,8 @@ func TestMissingOrUnsafeKeyIsReportedAtStart(t *testing.T) {
 		"every topic chosen":  {listener.Options{Topics: []key.Topic{keyed}}, ""},
 		"chosen for all":      {listener.Options{Key: listener.DefaultKey()}, ""},
 		"the message ID":      {listener.Options{Key: key.MessageID()}, "a Java producer sends batches"},
+		"the ID in braces":    {listener.Options{Key: key.Template("{message_id}")}, "a Java producer sends batches"},
+		"the ID and a tag":    {listener.Options{Key: key.Template("v2:{tag}/{message_id}")}, "a Java producer sends"},
 		"one topic's ID":      {listener.Options{Topics: []key.Topic{{Name: "orders", Key: key.MessageID()}}}, "a Java producer"},
 	} {
 		var log strings.Builder

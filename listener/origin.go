@@ -11,6 +11,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
@@ -24,7 +25,7 @@ import (
 // duplicates, configure a business key for the topic.
 func DefaultKey() *key.Extractor { return defaultKey }
 
-var defaultKey = key.Func(originKey)
+var defaultKey = keyexpr.MarkDefault(key.Func(originKey))
 
 func originKey(m *key.Message) (string, error) {
 	source, ok := m.Source.(*primitive.MessageExt)

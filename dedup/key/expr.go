@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 )
 
 const keyExpressions = "keys, property:NAME, json:PATH, body, message_id, default, " +
@@ -33,6 +35,7 @@ var (
 //	message_id     MessageID
 //	default        the standard argument, usually listener.DefaultKey()
 //
+// Alternatives such as json:order.id || json:order.no give [FirstOf]; a || inside a quoted string is part of its path.
 // An expression that contains a brace is parsed as a [Template]. Errors list the allowed forms.
 func Parse(expr string, standard *Extractor) (*Extractor, error) {
 	key, err := parseExpr(expr, standard)
@@ -43,16 +46,15 @@ func Parse(expr string, standard *Extractor) (*Extractor, error) {
 }
 
 func parseExpr(expr string, standard *Extractor) (*Extractor, error) {
-	kind, _, hasArgument := strings.Cut(expr, ":")
-	named := hasArgument && (kind == "property" || kind == "json")
-	switch braces := strings.ContainsAny(expr, "{}"); {
-	case named && braces:
+	kind, _, _ := strings.Cut(expr, ":")
+	switch {
+	case keyexpr.IsNamed(expr) && strings.ContainsAny(expr, "{}"):
 		return nil, fmt.Errorf("braces are not allowed in a %s: expression; for a template, write {%s:NAME}",
 			kind, kind)
-	case named:
-		return parsePiece(expr)
-	case braces || strings.ContainsAny(expr, "｛｝"):
+	case keyexpr.IsTemplate(expr):
 		return parseTemplate(expr)
+	case keyexpr.IsNamed(expr), len(keyexpr.Alternatives(expr)) > 1:
+		return parsePiece(expr)
 	case expr == "default":
 		return standard, nil
 	case expr == "topic" || expr == "tag":
@@ -67,12 +69,16 @@ func parseExpr(expr string, standard *Extractor) (*Extractor, error) {
 
 // parsePiece parses the text between one pair of braces in a key template, such as json:order.no.
 func parsePiece(piece string) (*Extractor, error) {
+	if fields := keyexpr.Alternatives(piece); len(fields) > 1 {
+		return parseAlternatives(fields)
+	}
 	kind, argument, hasArgument := strings.Cut(piece, ":")
 	switch {
 	case hasArgument && (argument == "" || strings.TrimSpace(argument) != argument):
 		return nil, fmt.Errorf("%s: must be followed by a name with no surrounding spaces", kind)
 	case secondField.MatchString(piece):
-		return nil, errors.New("each field needs its own ASCII braces, as in {json:shop}/{json:no}")
+		return nil, errors.New("each field needs its own ASCII braces, as in {json:shop}/{json:no}; " +
+			"for the first one that is set, write json:id || json:no")
 	case hasArgument && kind == "property":
 		return Property(argument), nil
 	case hasArgument && kind == "json":
@@ -94,7 +100,8 @@ func parsePiece(piece string) (*Extractor, error) {
 }
 
 // Template builds a key from several placeholders, such as {topic}:{json:order.no}. The placeholders are {topic},
-// {tag}, {keys}, {property:NAME}, {json:PATH}, {body} and {message_id}; write {{ and }} for literal braces.
+// {tag}, {keys}, {property:NAME}, {json:PATH}, {body} and {message_id}; write {{ and }} for literal braces. A
+// placeholder can have alternatives, as in {json:order.id || json:order.no}; see [FirstOf].
 //
 // A message has no key if any placeholder's value is missing. At least one placeholder must vary between messages, and
 // placeholders must be separated by a space or by ASCII punctuation other than '%'. Different values never produce the
@@ -109,68 +116,40 @@ func Template(template string) *Extractor {
 	return key
 }
 
-// compiled is a parsed key template. A key alternates literal texts and values taken from the message: texts[0],
-// pieces[0], texts[1] and so on, ending with a text.
+// compiled is a parsed key template, with an extractor for each placeholder.
 type compiled struct {
-	texts  []string
+	keyexpr.Template
 	pieces []*Extractor
 }
 
 func parseTemplate(template string) (*Extractor, error) {
-	t := &compiled{}
-	text := strings.Builder{}
-	identifying := false
-	for rest := template; rest != ""; {
-		switch {
-		case strings.HasPrefix(rest, "{{"), strings.HasPrefix(rest, "}}"):
-			text.WriteByte(rest[0])
-			rest = rest[2:]
-		case rest[0] == '}':
-			return nil, errors.New("unmatched }; write }} for a literal brace")
-		case rest[0] != '{':
-			text.WriteByte(rest[0])
-			rest = rest[1:]
-		default:
-			name, after, closed := strings.Cut(rest[1:], "}")
-			if !closed || strings.Contains(name, "{") {
-				return nil, errors.New("unmatched {; write {{ for a literal brace")
-			}
-			if err := t.add(text.String(), name); err != nil {
-				return nil, err
-			}
-			identifying = identifying || (name != "topic" && name != "tag")
-			text.Reset()
-			rest = after
-		}
+	split, err := keyexpr.SplitTemplate(template)
+	if err != nil {
+		return nil, err
 	}
-	t.texts = append(t.texts, text.String())
-	for i, constant := range t.texts {
-		isPrefix := !slices.ContainsFunc(t.pieces[:i], func(e *Extractor) bool {
-			return e.expression != "topic" && e.expression != "tag"
-		})
-		if name := t.lostField(constant, isPrefix); name != "" {
+	t := &compiled{Template: split}
+	for i, name := range t.Placeholders {
+		if text := t.Texts[i]; i > 0 && (text == "" || !separates(text[0])) {
+			return nil, fmt.Errorf("missing separator before {%s}: add one, such as a colon", name)
+		}
+		piece, err := parsePiece(name)
+		if err != nil {
+			return nil, err
+		}
+		t.pieces = append(t.pieces, piece)
+		t.Placeholders[i] = piece.expression // The spaces around || must not change the setting's name.
+	}
+	for i, constant := range t.Texts {
+		if name := t.lostField(constant, !slices.ContainsFunc(t.Placeholders[:i], keyexpr.Varies)); name != "" {
 			return nil, fmt.Errorf("%s is constant text here, so different messages would look the same: "+
 				"write {%s}, with one pair of ASCII braces", name, name)
 		}
 	}
-	if !identifying {
+	if !slices.ContainsFunc(t.Placeholders, keyexpr.Varies) {
 		return nil, errors.New("all messages would have the same key: " +
 			"add {keys}, {property:NAME}, {json:PATH}, {body} or {message_id}")
 	}
-	return builtin(template, t.key), nil
-}
-
-func (t *compiled) add(text, name string) error {
-	if len(t.pieces) > 0 && (text == "" || !separates(text[0])) {
-		return fmt.Errorf("missing separator before {%s}: add one, such as a colon", name)
-	}
-	piece, err := parsePiece(name)
-	if err != nil {
-		return err
-	}
-	t.texts = append(t.texts, text)
-	t.pieces = append(t.pieces, piece)
-	return nil
+	return builtin(t.String(), t.key), nil
 }
 
 // lostField returns a placeholder that was mistyped and so became part of a constant text, or "". A label for one of
@@ -181,7 +160,7 @@ func (t *compiled) lostField(text string, isPrefix bool) string {
 	for _, match := range matches {
 		kind, argument, _ := strings.Cut(strings.Replace(match[1], "：", ":", 1), ":")
 		name := strings.TrimSuffix(strings.ToLower(kind)+":"+strings.TrimSpace(argument), ":")
-		if !slices.ContainsFunc(t.pieces, func(piece *Extractor) bool { return piece.expression == name }) {
+		if !slices.Contains(t.Placeholders, name) {
 			return name
 		}
 	}
@@ -206,30 +185,12 @@ func separates(c byte) bool {
 
 func (t *compiled) key(m *Message) (string, error) {
 	key := make([]byte, 0, 64)
-	last := len(t.pieces) - 1
 	for i, piece := range t.pieces {
 		value, err := piece.Extract(m)
 		if err != nil || (value == "" && !m.AllowMissing) {
 			return "", err
 		}
-		key = append(key, t.texts[i]...)
-		if i == last {
-			key = append(key, value...)
-			break
-		}
-		key = appendEscaped(key, value, t.texts[i+1][0])
+		key = t.AppendValue(key, i, value)
 	}
-	return string(append(key, t.texts[last+1]...)), nil
-}
-
-func appendEscaped(dst []byte, value string, end byte) []byte {
-	const digits = "0123456789ABCDEF"
-	for i := 0; i < len(value); i++ {
-		if c := value[i]; c != '%' && c != end {
-			dst = append(dst, c)
-			continue
-		}
-		dst = append(dst, '%', digits[value[i]>>4], digits[value[i]&15])
-	}
-	return dst
+	return string(key), nil
 }

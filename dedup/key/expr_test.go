@@ -2,10 +2,12 @@ package key_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 )
 
 func parsed(t testing.TB, expr string) *key.Extractor {
@@ -38,6 +40,12 @@ func TestParse(t *testing.T) {
 		{"text around pieces", parsed(t, "<{tag}|{message_id}>"), full, "<paid|U1>", ""},
 		{"text of letters before the only piece", parsed(t, "order{keys}s"), full, "orderK1s", ""},
 		{"literal braces", parsed(t, "{{{keys}}}"), full, "{K1}", ""},
+		{"alternatives", parsed(t, "json:order.id || property:SHOP"), full, "s:1", ""},
+		{"alternatives without spaces", parsed(t, "{tag}/{json:order.id||json:order.no}"), full, "paid/17", ""},
+		{"no alternative is set", parsed(t, "{topic}/{json:order.id || json:order.no}"), bare, "", ""},
+		{"|| in a string", parsed(t, `json:l.#(t=="a||b").id || json:no`), message(`{"l":[{"t":"a||b","id":1}]}`), "1", ""},
+		{"an escaped ||", parsed(t, `json:a\|\|b`), message(`{"a||b":1}`), "1", ""},
+		{"|| as constant text", parsed(t, "{keys} || {tag}"), full, "K1 || paid", ""},
 		{"a missing piece is no key", parsed(t, "{topic}:{tag}:{keys}"), bare, "", ""},
 		{"a failing piece is an error", parsed(t, "{topic}:{json:order}"), full, "", "must be a string or a number"},
 	})
@@ -74,12 +82,63 @@ func TestParseSaysWhatIsAllowed(t *testing.T) {
 		"prefix-{":                "unmatched {",
 		"{topic}:{json: order.n}": "no surrounding spaces",
 
+		"json:order.id || order.no": `"order.no" cannot be an alternative: write json:PATH or property:NAME on each side`,
+		"order.id || json:order.no": "as in json:order.id || json:order.no",
+		"{topic}/{json:id || no}":   "as in json:order.id || json:order.no",
+		"json:id ||":                "on each side",
+		"json:id ||| json:no":       "on each side",
+		"json:id | json:no":         "write json:id || json:no",
+		"json:id ｜｜ json:no":        "write json:id || json:no",
+		"json:id || json:$.no":      "JSONPath",
+		"json:id || {json:no}":      "braces are not allowed",
+		"json:id || keys":           "on RocketMQ, write property:KEYS",
+		"json:id || message_id":     "it would hide a typo",
+		"{json:id || topic}":        "it would hide a typo",
+		"json:id || default":        "it would hide a typo",
+
 		`json:[a,b].#(!="")`:           "skips numbers, so a numeric ID would have no key",
-		`{json:[a,b].#(!="")#|#(!=0)}`: `write [#(!=""),#(==~true)].0 instead`,
+		`{json:[a,b].#(!="")#|#(!=0)}`: `write json:order.id || json:order.no`,
 	} {
 		if _, err := key.Parse(expr, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want an error with %q", expr, err, want)
 		}
+	}
+}
+
+func TestFirstOf(t *testing.T) {
+	t.Parallel()
+	id, no := key.JSON("id"), key.JSON("no")
+	custom := key.Func(func(m *key.Message) (string, error) { return m.Keys, nil })
+	runKeyCases(t, []keyCase{
+		{"a nil UUID", key.FirstOf(id, no), message(`{"id":"00000000-0000-0000-0000-000000000000","no":7}`), "7", ""},
+		{"a repeated field", key.FirstOf(id, no), message(`{"id":1,"id":2,"no":7}`), "", "repeated"},
+		{"a repeated second field", key.FirstOf(id, no), message(`{"no":1,"no":2}`), "", "repeated"},
+		{"an object", key.FirstOf(id, no), message(`{"id":{},"no":7}`), "", "must be a string or a number"},
+		{"no JSON after a property", key.FirstOf(key.Property("ID"), no), message(`{"no":7`), "", "not JSON"},
+		{"no JSON is not read", key.FirstOf(key.Property("KEYS"), no), message(`{`, "KEYS", "A1 "), "A1", ""},
+		{"a function", key.FirstOf(id, custom), message(``, "KEYS", "A1"), "A1", ""},
+		{"a function's zero", key.FirstOf(custom, key.FirstOf(id, no)), message(`{"no":7}`, "KEYS", "0"), "7", ""},
+		{"one alternative", key.FirstOf(id), message(`{"id":1}`), "", "at least two"},
+		{"nil", key.FirstOf(id, nil), message(`{"id":1}`), "", "no nil"},
+		{"an invalid one", key.FirstOf(id, key.JSON("")), message(`{"id":1}`), "", "a path is required"},
+		{"Keys", key.FirstOf(id, key.Keys()), message(`{"id":1}`), "", "property:KEYS"},
+		{"the body", key.FirstOf(id, key.Body()), message(`{"id":1}`), "", "hide a typo"},
+		{"a default key", key.FirstOf(id, keyexpr.MarkDefault(key.Func(id.Extract))), message(`{}`), "", "hide a typo"},
+		{"a template", key.FirstOf(id, key.Template("json:no={json:no}")), message(`{}`), "", "cannot be an alternative"},
+		{"|| in a path", key.JSON("id || no"), message(`{"id":1}`), "", "key.FirstOf("},
+	})
+	for want, e := range map[string]*key.Extractor{
+		"json:id || json:no || property:ID": key.FirstOf(key.FirstOf(id, no), key.Property("ID")),
+		"json:id || json:no":                parsed(t, "json:id||  json:no "),
+		"{tag}/{json:id || json:no}":        parsed(t, "{tag}/{json:id||json:no}"),
+		"":                                  key.FirstOf(id, custom),
+	} {
+		if got, err := e.Expression(); got != want || err != nil {
+			t.Errorf("got the expression %q and %v, want %q", got, err, want)
+		}
+	}
+	if got, err := key.FirstOf(id, no).ExtractFingerprint(message(`{"no":[1, 2]}`)); got != "[1,2]" || err != nil {
+		t.Errorf("got the fingerprint %q and %v, want [1,2]", got, err)
 	}
 }
 
@@ -228,6 +287,11 @@ func FuzzTemplate(f *testing.F) {
 		k2, err2 := of.Extract(message("{}", "A", a2, "B", b2))
 		if err1 != nil || err2 != nil || k1 == "" || k2 == "" || strings.Contains(template, "{{") {
 			return // no key, or {{property:A}}, which is text
+		}
+		if split, _ := keyexpr.Split(template); keyexpr.IsTemplate(template) {
+			if i := slices.Index(split.Placeholders, "property:A"); i >= 0 && split.Values(k1)[i] != a1 {
+				t.Fatalf("%q: got the values %q from %q, want %q", template, split.Values(k1), k1, a1)
+			}
 		}
 		differs := (strings.Contains(template, "{property:A}") && a1 != a2) ||
 			(strings.Contains(template, "{property:B}") && b1 != b2)

@@ -2,12 +2,15 @@ package key
 
 import "errors"
 
-// An Extractor extracts the business key from a message. Create one with [JSON], [Keys], [Property], [Body], [Template]
-// or [Func]. It is immutable and safe for concurrent use.
+// An Extractor extracts the business key from a message. Create one with [JSON], [Keys], [Property], [Body], [Template],
+// [FirstOf] or [Func]. It is immutable and safe for concurrent use.
 type Extractor struct {
 	extract    func(*Message) (string, error) // nil if the extractor is invalid
 	expression string                         // "" for a custom function
 	err        error                          // why the extractor is invalid
+
+	// fromValidJSON is set by JSON. It is extract without the check of the body, which takes most of the time.
+	fromValidJSON func(*Message) (string, error)
 }
 
 var errNoFunction = errors.New("the extractor has no function: pass one to key.Func, or use key.JSON")

@@ -72,17 +72,20 @@ func JSON(path string) *Extractor {
 		return invalid(fmt.Sprintf("key.JSON %s: %v", path, err))
 	}
 	fields := fieldsOf(path)
-	return builtin("json:"+path, func(m *Message) (string, error) {
-		value, err := valueAt(m, path, fields)
+	extract := func(m *Message, isValid bool) (string, error) {
+		value, err := valueAt(m, path, fields, isValid)
 		if err != nil {
 			return "", fmt.Errorf("key.JSON %s: %w", path, err)
 		}
 		return value, nil
-	})
+	}
+	key := builtin("json:"+path, func(m *Message) (string, error) { return extract(m, false) })
+	key.fromValidJSON = func(m *Message) (string, error) { return extract(m, true) }
+	return key
 }
 
-func valueAt(m *Message, path string, fields []field) (string, error) {
-	if len(m.Body) > 0 && !validJSON(m.Body) {
+func valueAt(m *Message, path string, fields []field, isValid bool) (string, error) {
+	if !isValid && len(m.Body) > 0 && !validJSON(m.Body) {
 		return "", fmt.Errorf("the body is not JSON: %s: fix the producer, or change this setting", whyNotJSON(m.Body))
 	}
 	for _, f := range fields {

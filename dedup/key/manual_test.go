@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 )
 
-// The manual's two paths for a renamed field. The second one also skips the string "0".
+// The paths that earlier manuals gave for a renamed field. The second one also skips the string "0".
 const (
 	renamed       = `[order.id,order.no].[#(!=""),#(==~true)].0`
 	renamedOrZero = `[order.id,order.no].#(!=0)#|[#(!=""),#(==~true)].0`
@@ -90,18 +90,35 @@ func TestARenamedFieldKeepsItsKeys(t *testing.T) {
 	))
 }
 
-// This key is the first of two fields that is set, whether it is a number or a string.
-func ExampleFunc_renamedField() {
-	id := key.JSON(`[order.id].[#(!=""),#(==~true)].0`)
-	no := key.JSON(`[order.no].[#(!=""),#(==~true)].0`)
-	firstSet := key.Func(func(m *key.Message) (string, error) {
-		if k, err := id.Extract(m); k != "" || err != nil {
-			return k, err
-		}
-		return no.Extract(m)
-	})
-	fmt.Println(firstSet.Extract(&key.Message{Body: []byte(`{"order":{"id":17,"no":"A17"}}`)}))
-	fmt.Println(firstSet.Extract(&key.Message{Body: []byte(`{"order":{"id":0,"no":"A17"}}`)}))
+// The changelog lists the bodies for which FirstOf and the older paths differ.
+func TestFirstOfBesideTheOlderPaths(t *testing.T) {
+	t.Parallel()
+	var cases []keyCase
+	for _, c := range []struct{ fields, want, older string }{
+		{`"id":17`, "17", "17"},
+		{`"id":null,"no":"A17"`, "A17", "A17"},
+		{`"id":"","no":18446744073709551617`, "18446744073709551617", "18446744073709551617"},
+		{`"id":0,"no":"A17"`, "A17", "A17"},
+		{`"id":0.0,"no":17`, "17", "17"},
+		{`"id":17,"no":"17"`, "17", "17"},
+		{`"id":0,"no":""`, "", ""},
+		{`"id":17,"no":"A17"`, "17", "A17"},
+		{`"id":"0","no":17`, "17", "0"},
+		{`"id":"00-0"`, "", "00-0"},
+	} {
+		m := message(`{"order":{` + c.fields + `}}`)
+		cases = append(cases,
+			keyCase{c.fields, parsed(t, "json:order.id || json:order.no"), m, c.want, ""},
+			keyCase{c.fields + " with the older path", key.JSON(renamed), m, c.older, ""},
+		)
+	}
+	runKeyCases(t, cases)
+}
+
+func ExampleFirstOf() {
+	renamed := key.FirstOf(key.JSON("order.id"), key.JSON("order.no"))
+	fmt.Println(renamed.Extract(&key.Message{Body: []byte(`{"order":{"id":17}}`)}))
+	fmt.Println(renamed.Extract(&key.Message{Body: []byte(`{"order":{"id":0,"no":"A17"}}`)}))
 	// Output:
 	// 17 <nil>
 	// A17 <nil>

@@ -6,10 +6,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 )
 
 const (
-	quoted = `"(?:\\.|[^"\\])*"`
+	quoted = keyexpr.Quoted
 	// verbatim matches the parts of a gjson path in which any character can be meant: an escaped character, a string,
 	// a query, and the start of an array that is a literal or a modifier's argument.
 	verbatim = `\\.|` + quoted + `|#\((?:` + quoted + `|[^)])*\)|#\[(?:` + quoted + `|[^\]])*\]|[:!]\[+`
@@ -29,10 +31,13 @@ var (
 // checkPath rejects JSONPath, jq and JSON Pointer syntax, which gjson reads as the names of fields. The error shows
 // an example path, after prefix.
 func checkPath(prefix, path string) error {
+	if len(keyexpr.Alternatives(path)) > 1 {
+		return errors.New(`a path cannot contain ||: write key.FirstOf(key.JSON("order.id"), key.JSON("order.no"))`)
+	}
 	if strings.Contains(path, `.#(!="")`) {
-		return errors.New(`#(!="") skips numbers, so a numeric ID would have no key: ` +
-			`write [#(!=""),#(==~true)].0 instead, and list the old setting in SameKeyAs (same_key_as); ` +
-			"if the path also has #(!=0), or a message can have both fields, follow the upgrade step in CHANGELOG.md")
+		return errors.New(`#(!="") skips numbers, so a numeric ID would have no key: write json:order.id || json:order.no ` +
+			"(key.FirstOf in Go) instead, and list the old setting in SameKeyAs (same_key_as); " +
+			"if a message can have both fields, follow the upgrade step in CHANGELOG.md")
 	}
 	if match := fullWidth.FindStringSubmatch(quotedText.ReplaceAllString(path, "")); match != nil {
 		return fmt.Errorf("%s is read as part of a field's name: write a path such as %sitems.0.id; if the name has that "+

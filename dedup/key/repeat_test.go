@@ -207,3 +207,21 @@ func BenchmarkJSON(b *testing.B) {
 		}
 	}
 }
+
+func BenchmarkFirstOf(b *testing.B) {
+	set, unset := key.JSON("order.no"), key.JSON("order.id")
+	for _, size := range []int{200, 6 << 10} {
+		m := message(orderBody(size, false, "sku", "leave at the door"))
+		for name, extractor := range map[string]*key.Extractor{
+			"JSON": set, "first": key.FirstOf(set, unset), "second": key.FirstOf(unset, set),
+		} {
+			b.Run(fmt.Sprintf("%dB/%s", size, name), func(b *testing.B) {
+				for b.Loop() {
+					if k, err := extractor.Extract(m); k == "" || err != nil {
+						b.Fatal(k, err)
+					}
+				}
+			})
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/usercode"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/keycheck"
@@ -87,7 +88,24 @@ func (r *Rules[M]) fillDelivery(d *dedup.Delivery, m *Message, t *key.Topic) err
 		return r.missingKey(d, m, t, err)
 	}
 	d.Key.ID = id
+	if keyexpr.IsUnset(id) && !r.keyedByID(d, m) && r.separateUnset(d, m, t) {
+		return nil
+	}
 	return r.fillFingerprint(d, m, t)
+}
+
+// separateUnset makes the different orders of an ID that looks unset dead letters, so that they are not skipped as
+// duplicates. It reports whether it has made the body the fingerprint for that.
+func (r *Rules[M]) separateUnset(d *dedup.Delivery, m *Message, t *key.Topic) bool {
+	r.warnOnce(m, "a business key has only zeros, so its ID looks unset, and all such orders share one key: "+
+		"fix the producer; see docs/keys.md#an-id-that-was-left-at-zero")
+	d.Policy.OnConflict = dedup.DeadLetterConflict
+	if t.Fingerprint != nil || r.Options.withJava {
+		return false
+	}
+	hash, _ := key.Body().Extract(&m.Fields) // It never fails.
+	d.Fingerprint = dedup.FingerprintOf(hash)
+	return true
 }
 
 // FingerprintValue returns the value that a fingerprint function extracts from a message, and whether a field was

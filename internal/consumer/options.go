@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -107,7 +107,7 @@ func checkFingerprint(f *key.Extractor, withJava bool) error {
 	switch {
 	case f != nil && withJava:
 		return errors.New("must not be set: records shared with the Java library cannot store a fingerprint")
-	case expression == "message_id" || strings.Contains(expression, "{message_id}"):
+	case keyexpr.Reads(expression, "message_id"):
 		return errors.New("a resent message has a different ID: use a field such as json:order.amount")
 	}
 	return err

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17"
@@ -27,7 +28,7 @@ const (
 	// AnyTopic is the key in Settings.Topics that applies to all unlisted topics.
 	AnyTopic = "*"
 	// Function is the value of a key or a fingerprint that is Go code, and so cannot be computed by a tool.
-	Function = "custom"
+	Function = keyexpr.Custom
 )
 
 // ErrNotListed indicates that a tool can neither compute a message's key or fingerprint nor find it in the inventory.

@@ -12,6 +12,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/grpcmsg"
 )
@@ -57,7 +58,7 @@ func (m *Message) GetProperty(name string) string {
 // the producer resends gets a new ID and is processed again; use a business key to detect such duplicates.
 func DefaultKey() *key.Extractor { return defaultKey }
 
-var defaultKey = key.Func(idAndBodyKey)
+var defaultKey = keyexpr.MarkDefault(key.Func(idAndBodyKey))
 
 func idAndBodyKey(m *key.Message) (string, error) {
 	if m.ID == "" {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/kafkaheader"
 )
 
@@ -36,7 +37,7 @@ func (r Record) GetProperty(name string) string {
 // differs only in its headers, it gets the same key, and is skipped as a duplicate.
 func DefaultKey() *key.Extractor { return defaultKey }
 
-var defaultKey = key.Func(positionAndChecksumKey)
+var defaultKey = keyexpr.MarkDefault(key.Func(positionAndChecksumKey))
 
 func positionAndChecksumKey(m *key.Message) (string, error) {
 	r, ok := m.Source.(Record)

@@ -32,6 +32,7 @@ func deadLetterScenarios() []scenario {
 		{name: "RetryAfter delays each retry and uses it up", short: true, run: retryAfter},
 		{name: "a dead letter that cannot be marked has the same runs", run: unmarkedDeadLetter},
 		{name: "a changed amount is a dead letter, and runs only after a forget", short: true, run: changedAmount},
+		{name: "another order with the ID 0 becomes a dead letter", run: unsetID},
 		{name: "a changed amount is a dead letter after mark-done", short: true, run: changedAfterMarkDone},
 		{name: "steps resume after the fingerprint expression has changed", run: changedFingerprint},
 	}
@@ -282,6 +283,22 @@ func changedAmount(f *Fixture) {
 	}
 	if f.Operator(f.Store, f.Options) != nil {
 		replayConflict(f, "A1")
+	}
+}
+
+func unsetID(f *Fixture) {
+	f.Options.Policy.OnConflict = dedup.SkipConflict
+	order := func(body string) Message { return Message{Body: []byte(body), Headers: Order("0").Headers} }
+	f.Create(Orders, 1)
+	f.Consume()
+	f.Send(Orders, order("tea"))
+	f.AwaitRuns(1, "0")
+	f.Send(Orders, order("tea"), order("rice"), Order("behind"))
+	wantUnchanged(f, f.AwaitDeadLetter("0"), order("rice"))
+	f.AwaitRuns(1, "0", "behind")
+	f.AwaitLog("level=ERROR", "conflict=true", "looks unset")
+	if dead := f.Read(DeadLetters); len(dead) != 1 {
+		f.Errorf("got %d dead letters, want 1", len(dead))
 	}
 }
 

@@ -50,7 +50,10 @@ func Split(expression string) (Template, error) {
 
 // IsTemplate reports whether an expression has its placeholders in braces.
 func IsTemplate(expression string) bool {
-	return strings.ContainsAny(expression, "{}｛｝") && !IsNamed(expression)
+	if IsNamed(expression) { // A path can have braces, and a template can start with a label, as in json:no={json:no}.
+		return strings.Contains(expression, "{json:") || strings.Contains(expression, "{property:")
+	}
+	return strings.ContainsAny(expression, "{}｛｝")
 }
 
 // IsNamed reports whether a field is a JSON path or a property.
@@ -118,8 +121,11 @@ func Fields(expression string) (all []string) {
 // Reads reports whether a field is among the [Fields] of an expression.
 func Reads(expression, field string) bool { return slices.Contains(Fields(expression), field) }
 
-// OnlyReads reports whether messages of one topic and tag get different values from an expression only through a field.
+// Varies reports whether a field can differ between the messages of one topic and tag.
+func Varies(field string) bool { return field != "topic" && field != "tag" }
+
+// OnlyReads reports whether a field is the only one of an expression that [Varies].
 func OnlyReads(expression, field string) bool {
-	varying := slices.DeleteFunc(Fields(expression), func(f string) bool { return f == "topic" || f == "tag" })
+	varying := slices.DeleteFunc(Fields(expression), func(f string) bool { return !Varies(f) })
 	return slices.Equal(slices.Compact(varying), []string{field})
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/unicode17"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -29,15 +30,9 @@ type Setting struct {
 	Policy dedup.Policy `json:"-"` // the topic's policy, with its defaults filled in
 }
 
-const (
-	customKey  = "custom" // the name of any key function that the user has written
-	withoutTag = " without tag"
-)
+const withoutTag = " without tag"
 
-var (
-	onePiece   = regexp.MustCompile(`^\{([^{}]+)\}$`)
-	keyVersion = regexp.MustCompile(`^v[0-9]+:`)
-)
+var keyVersion = regexp.MustCompile(`^v[0-9]+:`)
 
 // Name returns the name under which a key function is registered in the store. It returns "" for the default key,
 // whose keys are positions on the broker and so cannot collide with business keys.
@@ -46,7 +41,7 @@ func Name(f, defaultKey *key.Extractor, tagless bool) string {
 		return ""
 	}
 	expression, _ := f.Expression() // the listener has validated it
-	name := onePiece.ReplaceAllString(cmp.Or(expression, customKey), "$1")
+	name := keyexpr.Bare(cmp.Or(expression, keyexpr.Custom))
 	if tagless {
 		name += withoutTag
 	}
@@ -95,10 +90,10 @@ func (s Setting) versionAdvice(all []Setting) string {
 		version = fmt.Sprintf("v%d:", n)
 	}
 	template := keyVersion.ReplaceAllString(strings.TrimSuffix(s.Name, withoutTag), "")
-	if template == customKey {
+	if template == keyexpr.Custom {
 		return fmt.Sprintf("prefix your function's keys with %s and then set SameKeyAs", version)
 	}
-	if !strings.Contains(template, "{") {
+	if !keyexpr.IsTemplate(template) {
 		template = "{" + template + "}"
 	}
 	return fmt.Sprintf("set key: '%s%s' (key.Template in Go)", version, template)
