@@ -12,6 +12,7 @@ import (
 
 // find handles the search box, which accepts a full key as the log prints it, or only a business ID.
 func (c *console) find(ctx context.Context, v *view) (err error) {
+	ctx = ops.ForLookup(ctx)
 	text := v.Form.Get("q")
 	if v.Messages.Meaning, err = c.admin.Interpret(ctx, "", text); err != nil || text == "" {
 		return err
@@ -25,6 +26,7 @@ func (c *console) find(ctx context.Context, v *view) (err error) {
 		if err == nil {
 			v.Entries, err = c.admin.AddForgotten(ctx, v.Entries, "", text)
 		}
+		v.Messages.Related = c.admin.Related(ctx, "", text, v.Entries)
 	}
 	if meaning.IsKey() && err == nil {
 		var e ops.Entry

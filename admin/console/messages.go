@@ -30,6 +30,7 @@ type messages struct {
 
 	Meaning  ops.Meaning  // of the text in the search box
 	Mismatch ops.Mismatch // why that text may have no record
+	Related  ops.Related  // the keys that have that text as one field
 	Unseen   error        // why it may be retrying although it has no record
 
 	// Listed has the open dead letters whose keys have no record. Unlisted has those that only the broker knows.
@@ -142,7 +143,7 @@ func (all messages) DeadLetterOf(m inspect.Message) *ops.Entry {
 func (c *console) findPasted(v *view) error {
 	err := c.findAnywhere(v)
 	text := v.Form.Get("q")
-	if len(v.Entries) > 0 || len(v.Messages.Listed) > 0 || text == printable.Trim(text) {
+	if len(v.Entries) > 0 || len(v.Messages.Listed) > 0 || v.Messages.Related.Count > 0 || text == printable.Trim(text) {
 		return err
 	}
 	v.Form.Set("q", printable.Trim(text))
