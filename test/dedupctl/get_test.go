@@ -137,6 +137,44 @@ func TestGetAndThePageShowAConflict(t *testing.T) {
 	}, "key: keys", "key: keys, fingerprint: 'json:amount'")
 }
 
+func TestALookupListsTheKeysOfAnOrderButNoChangeSelectsThem(t *testing.T) {
+	t.Parallel()
+	onBothBrokers(t, func(t *testing.T, s fixture) {
+		s.consume(t, `case $DEDUP_KEY in paid*) ;; *) exit 65;; esac`)
+		for _, kind := range []string{"paid", "refunded", "<b>"} {
+			s.produce(t, "K", "--body", `{"type":"`+kind+`","order":{"no":"A1"}}`)
+		}
+		s.awaitOutput(t, "get A1", `may have run`, `as one field: 2\.`, `::refunded\S+A1  dead since`, "key: "+s.topic)
+		matches(t, s.ctl(t, 4, "get", "A1", "-o", "json"), `\A\{"messages":.*"related":\{"keys":.*"count":2,.*\n\z`)
+		v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
+		page := v.text(http.Get(v.site + "find?q=A1"))
+		matches(t, page, `as one field: 2`, `&lt;b&gt;/A1`, `may have run under another key`)
+		if strings.Contains(page, "change?") {
+			t.Errorf("got a change in\n%s", page)
+		}
+		for command, code := range map[string]int{"replay": 2, "mark-done": 2, "dismiss": 1, "forget": 2} {
+			s.says(t, code, command+" A1 --yes --reason test", "cannot produce this ID")
+		}
+		matches(t, s.ctl(t, 4, "get", "A1"), `as one field: 2\..*\n(.* dead since .*\n){2}`)
+	}, "key: keys", "key: '{json:type}/{json:order.no}'")
+}
+
+func TestOrdersWithAnUnsetIDStayOpenDeadLetters(t *testing.T) {
+	t.Parallel()
+	onBothBrokers(t, func(t *testing.T, s fixture) {
+		s.consume(t, "true")
+		s.produce(t, "K", "--body", `{"id":0}`)
+		s.awaitOutput(t, "get 0", `status: +done`, `warning: +the ID looks unset`)
+		s.produce(t, "K", "--body", `{"id":0}`)
+		s.produce(t, "K", "--count", "38", "--body", `{"id":0,"for":"{key}"}`)
+		s.awaitOutput(t, "get 0", `open dead letters: 38\.`, `only after it was resent with its ID: dedupctl dismiss`)
+		s.says(t, 1, "replay 0 --yes --reason test", "undo nothing")
+		s.awaitOutput(t, "audit --since 1h --recheck 1ms --verbose", `done: +2\b`, `dead\D*: +38\b`)
+		v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
+		matches(t, v.text(http.Get(v.site+"find?q=0")), `the ID looks unset`)
+	}, "key: keys", "key: 'json:id', on_conflict: skip")
+}
+
 // This follows "Correct an amount" in docs/keys.md. The bank charges each idempotency key once.
 func TestACorrectedAmountNeedsANewKeyIfTheBankGetsStepKey(t *testing.T) {
 	t.Parallel()

@@ -18,7 +18,9 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/target"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/inspect"
@@ -32,6 +34,8 @@ type getCommand struct {
 	keys   keySelector
 	bodies bool
 	searchLimits
+
+	related ops.Related // of the argument, unless that is a full key
 }
 
 // NewGetCommand returns "dedupctl get".
@@ -60,15 +64,20 @@ func (g *getCommand) run(ctx context.Context, op *operator, args []string) error
 	case g.timeout < 0 || g.depth < 1:
 		return cli.UsageError("--timeout must not be negative, and --depth must be at least 1")
 	}
+	ctx = ops.ForLookup(ctx)
 	a, entries, err := g.keys.selectEntries(ctx, op, args, g.searchLimits)
 	if a != nil && len(args) == 0 && (err == nil || errors.Is(err, errors.ErrUnsupported)) {
 		entries, _ = a.AddForgotten(ctx, entries, g.keys.Topic, g.keys.ID) // The operators' notes are optional.
+	}
+	if a != nil && len(args) == 0 && (err == nil || len(entries) > 0 || errors.Is(err, errors.ErrUnsupported)) {
+		g.related = a.Related(ctx, g.keys.Topic, g.keys.ID, entries)
 	}
 	var result error
 	switch {
 	case len(entries) > 0 && (errors.Is(err, inspect.ErrIncomplete) || errors.Is(err, errors.ErrUnsupported)):
 		result = err
 	case a != nil && errors.Is(err, errors.ErrUnsupported):
+		printRelated(op, g.related)
 		return errors.Join(err, op.checkCoverage(ctx, a, g.keys.Topic))
 	case err != nil:
 		return err
@@ -81,6 +90,9 @@ func (g *getCommand) run(ctx context.Context, op *operator, args []string) error
 		k.Application = op.session.Application
 	}
 	op.sayPauses(ctx, a, k, entries...)
+	if keyexpr.IsUnset(k.ID) && (op.format == "json" || !slices.ContainsFunc(entries, isKnown)) {
+		op.Note(catalog.UnsetID) // Otherwise it is printed with the record.
+	}
 	noted := slices.ContainsFunc(entries, hasNote)
 	if noted || slices.ContainsFunc(entries, isKnown) {
 		if err := g.printRecords(ctx, op, entries); err != nil {
@@ -104,6 +116,7 @@ func hasNote(e ops.Entry) bool { return e.Operator != "" }
 
 // showMessageID prints the records and the messages that were found for a message ID.
 func (g *getCommand) showMessageID(ctx context.Context, op *operator, a *ops.Admin, list messageList) error {
+	list.Related.Topics = nil // A message ID is not a field of a key.
 	entries, err := a.EntriesOf(ctx, list.found)
 	switch {
 	case err != nil:
@@ -134,7 +147,7 @@ func (g *getCommand) showWithoutRecord(
 	if len(list.found) > 0 && !slices.ContainsFunc(list.found, hasKey) {
 		return g.showMessageID(ctx, op, a, list)
 	}
-	if len(list.found) == 0 && !noted && doubt == nil && checkPadding(g.keys.ID) != nil {
+	if len(list.found) == 0 && !noted && doubt == nil && g.related.Count == 0 && checkPadding(g.keys.ID) != nil {
 		return cli.UsageError("no record has the ID with its space or invisible character: unless that is part of the key, " +
 			"try again without it")
 	}
@@ -152,6 +165,9 @@ func (g *getCommand) showWithoutRecord(
 		mayBeRunning = slices.ContainsFunc(list.found, func(m inspect.Message) bool { return !m.Dead })
 	}
 	switch {
+	case g.related.Count > 0:
+		op.say("no record has this ID as its whole key, but the order may have run under another key")
+		return cmp.Or[error](g.printMessages(ctx, op, list), cli.Printed(cli.ErrIncomplete))
 	case mismatch.Reason != nil:
 		op.say("no record, but the order may have run: %s", op.Text(mismatch.Reason))
 		return cmp.Or[error](g.printMessages(ctx, op, list), cli.Printed(cli.ErrIncomplete))
@@ -174,7 +190,7 @@ func (g *getCommand) showWithoutRecord(
 		op.say("  its message may be waiting or skipped, or may have run without leaving a record; to find out: %s",
 			op.Suggest("audit", "--since", since, "--topic", list.found[0].Key.Topic))
 	}
-	if len(list.found) == 0 && list.Complete && doubt == nil && !listedAsDead {
+	if len(list.found) == 0 && list.Complete && doubt == nil && !listedAsDead && mismatch.Note == nil {
 		op.say("  next: ask the producer whether and when it sent the order")
 	}
 	if len(list.found) == 0 && (op.verbose() || brokerMessageID.MatchString(k.ID)) {
@@ -284,6 +300,7 @@ func describe(w io.Writer, e ops.Entry) {
 	} else {
 		line(e.Error != "", "last error", "%s", e.Error)
 	}
+	line(e.UnsetID() != nil, "warning", "%v", e.UnsetID())
 	line(e.ErrorText != "", "error text", "%s", markTruncated(e.ErrorText))
 	line(e.Status != ops.Done && errorTextHint(e) != "", "error text", "%s", errorTextHint(e))
 	for _, s := range e.Steps() {

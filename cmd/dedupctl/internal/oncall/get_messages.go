@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/localtime"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
@@ -28,6 +29,8 @@ type messageList struct {
 
 	Retrying  []ops.Entry `json:"retrying_dead_letters,omitempty"`
 	Dismissed []ops.Entry `json:"dismissed_dead_letters,omitempty"`
+
+	Related ops.Related `json:"related,omitzero"`
 
 	found       []inspect.Message
 	searched    bool
@@ -51,7 +54,7 @@ type listedMessage struct {
 // findMessages searches the broker for the messages with a key, and looks up its open dead letters if it finds one or
 // if isDead is true. A failure is only noted in the list, because the exit code of get reflects the record.
 func (g *getCommand) findMessages(ctx context.Context, op *operator, k store.Key, isDead bool) messageList {
-	list := messageList{Messages: []listedMessage{}}
+	list := messageList{Messages: []listedMessage{}, Related: g.related}
 	if g.timeout == 0 {
 		return list
 	}
@@ -102,6 +105,9 @@ func (g *getCommand) printMessages(ctx context.Context, op *operator, list messa
 	if op.format == "table" {
 		printOpenDeadLetters(ctx, op, list)
 	}
+	if op.format == "table" || !list.searched {
+		printRelated(op, list.Related)
+	}
 	if list.notSearched != "" {
 		fmt.Fprintln(op.Stderr, "dedupctl: messages are not listed:", list.notSearched)
 	}
@@ -119,6 +125,24 @@ func (g *getCommand) printMessages(ctx context.Context, op *operator, list messa
 		}
 	}
 	return nil
+}
+
+func printRelated(op *operator, r ops.Related) {
+	if r.Count > 0 {
+		op.say("\nDead or retrying keys that have this ID as one field: %d. Pass one to get for details.", r.Count)
+	}
+	for _, e := range r.Keys {
+		op.say("  %s  %s  %s", e.Key, statusSince(e), e.Error)
+	}
+	if r.Count > len(r.Keys) {
+		op.say("  and %d more", r.Count-len(r.Keys))
+	}
+	for _, reason := range r.Unseen {
+		op.say("\nKeys that have this ID as one field may be missing: %v.", reason)
+	}
+	if note := r.Note(); note != nil {
+		op.say("\nNote: %v.", note)
+	}
 }
 
 func printOpenDeadLetters(ctx context.Context, op *operator, list messageList) {
@@ -188,8 +212,11 @@ func printMessageTable(w io.Writer, list messageList, verbose bool) {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", m.ID, localtime.Format(m.Sent), m.Retries, dead, cmp.Or(m.Key, "-"))
 	}
-	for _, m := range list.Messages {
-		if m.Conflict {
+	for _, m := range list.found {
+		switch {
+		case m.Conflict && keyexpr.IsUnset(m.Key.ID):
+			fmt.Fprintf(w, "Conflict: %s is another order, whose ID looks unset.\n", m.ID)
+		case m.Conflict:
 			fmt.Fprintf(w, "\nConflict: the fingerprint of %s differs from its key's record. Compare with --body.\n", m.ID)
 		}
 	}

@@ -73,7 +73,11 @@ func (op *operator) printDeadLetterSteps(
 		markDone := op.SuggestFor("mark-done", e.Key.String(), "--reason", "WHY")
 		op.offer(ctx, w, "if it was already handled manually", markDone, ops.MarkDone, e)
 	}
-	op.offer(ctx, w, "if it does not need to run", op.suggestDismissal(e, open, topic), ops.Dismiss, e)
+	when := "if it does not need to run"
+	if e.UnsetID() != nil {
+		when = "only after it was resent with its ID"
+	}
+	op.offer(ctx, w, when, op.suggestDismissal(e, open, topic), ops.Dismiss, e)
 }
 
 func (op *operator) suggestDismissal(e ops.Entry, open []ops.Entry, topic string) string {
@@ -101,6 +105,9 @@ func (op *operator) printHowToRun(ctx context.Context, w io.Writer, e ops.Entry,
 			"and replay it")
 		printStep(w, "to read it",
 			op.SuggestFor("get", e.Message.ID, slices.Concat(scope, []string{"--body"})...))
+	case isConflict(e) && e.UnsetID() != nil:
+		printStep(w, "the ID looks unset, so these are different orders; to read them",
+			op.SuggestFor("get", e.Key.String(), "--body"))
 	case isConflict(e):
 		printStep(w, "to compare the messages of its key", op.SuggestFor("get", e.Key.String(), "--body"))
 	}
