@@ -123,13 +123,13 @@ const off = -1
 type Topic struct {
 	Name string `yaml:"name"`
 	Tags string `yaml:"tags"` // "A || B"; empty: all
-	Key  string `yaml:"key"`  // see key.Parse; empty: default
+	Key  string `yaml:"key"`  // see key.Parse; custom: a Go function in open.Options; empty: default
 
 	KeyWithoutTag bool   `yaml:"key_without_tag"` // see key.Topic
 	MissingKey    string `yaml:"missing_key"`     // see key.Missing; empty: the message is retried
 
 	SameKeyAs   []string `yaml:"same_key_as,omitempty"` // see key.Topic
-	Fingerprint string   `yaml:"fingerprint,omitempty"` // a key expression; empty: none
+	Fingerprint string   `yaml:"fingerprint,omitempty"` // a key expression, or custom; empty: none
 
 	Policy `yaml:",inline"`
 }
@@ -211,10 +211,11 @@ func (c Config) ShortestLease() time.Duration {
 	return lease
 }
 
-// KeyOf returns the key expression of t, or "default" if it has none. See [key.Parse].
+// KeyOf returns the key expression of t, or "default" if it has none. See [key.Parse], which rejects "custom".
 func (c Config) KeyOf(t Topic) string { return cmp.Or(t.Key, "default") }
 
-// ParseFingerprint parses t's fingerprint expression with [key.Parse]. It returns nil if t has none.
+// ParseFingerprint parses t's fingerprint expression with [key.Parse]. It returns nil if t has none, and an error for
+// "custom", because only your program has that function.
 func (t Topic) ParseFingerprint() (*key.Extractor, error) {
 	if t.Fingerprint == "" {
 		return nil, nil

@@ -192,7 +192,8 @@
 //
 //	topics[].name               required        topic
 //	topics[].tags               *               all messages, or tags such as paid || refunded
-//	topics[].key                default         the business key, such as json:order.no; required with java_compatible
+//	topics[].key                default         the business key, such as json:order.no, or custom; required with
+//	                                            java_compatible
 //	topics[].key_without_tag    false           true: a key runs once, regardless of its tag; false: once for each tag
 //	topics[].same_key_as        none            earlier key settings whose records still count, such as json:orderNo;
 //	                                            the error after a key change lists them
@@ -200,8 +201,8 @@
 //	                                            run, it runs under the default key. With dead_letter, it becomes a dead
 //	                                            letter immediately. On Kafka, a tombstone runs by default. retry also
 //	                                            retries tombstones, and every message whose key cannot be read
-//	topics[].fingerprint        none            what duplicates must share besides the key, such as json:order.amount;
-//	                                            not with java_compatible
+//	topics[].fingerprint        none            what duplicates must share besides the key, such as json:order.amount,
+//	                                            or custom; not with java_compatible
 //	topics[].lease              as in defaults  see defaults.lease
 //	topics[].max_consume_time   as in defaults  see defaults.max_consume_time
 //	topics[].retention          as in defaults  see defaults.retention

@@ -1,9 +1,9 @@
 package config
 
 import (
-	"strings"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 )
 
@@ -100,7 +100,7 @@ func (t Topic) checkKafka(path string, r *report) {
 	if t.Tags != "" {
 		r.wrong(path+".tags", shown(t.Tags), "Kafka does not support tags: remove this setting")
 	}
-	if t.Key == "message_id" || strings.Contains(t.Key, "{tag}") || strings.Contains(t.Key, "{message_id}") {
+	if keyexpr.Reads(t.Key, "message_id") || keyexpr.Reads(t.Key, "tag") {
 		r.wrong(path+".key", shown(t.Key), "Kafka has no message IDs or tags; use a key such as json:order.no")
 	}
 }

@@ -49,16 +49,9 @@ func keysInManual(t *testing.T, pattern string) (expressions []string) {
 }
 
 func TestTheManualsPathForARenamedFieldKeepsTheKey(t *testing.T) {
-	const path = "`(json:\\[order.id,order.no\\].*?)`"
-	unused := []string{`"other":1`, `"%s":null`, `"%s":""`, `"%s":0`}
-	for pattern, unused := range map[string][]string{
-		path:                    unused,
-		"(?s)`\"0\"`.*?" + path: append(unused, `"%s":"0"`),
-	} {
-		for _, expression := range keysInManual(t, pattern) {
-			for _, unset := range unused {
-				wantRenamedKey(t, expression, unset)
-			}
+	for _, expression := range keysInManual(t, "`key: (json:order.id .*?)`") {
+		for _, unset := range []string{`"other":1`, `"%s":null`, `"%s":""`, `"%s":0`, `"%s":"0"`} {
+			wantRenamedKey(t, expression, unset)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"unicode"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/resolver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -165,7 +166,7 @@ func (t Topic) check(path string, r *report) {
 	if t.Name == "" {
 		r.wrong(path+".name", "", "required; set it to the topic name")
 	}
-	if t.Key != "" {
+	if t.Key != "" && t.Key != keyexpr.Custom {
 		if _, err := key.Parse(t.Key, nil); err != nil {
 			r.wrong(path+".key", shown(t.Key), "%s", keyProblem(err))
 		}
@@ -173,10 +174,11 @@ func (t Topic) check(path string, r *report) {
 	if _, err := key.ParseMissing(t.MissingKey); err != nil {
 		r.wrong(path+".missing_key", shown(t.MissingKey), "%s", keyProblem(err))
 	}
-	if _, err := t.ParseFingerprint(); err != nil {
+	if _, err := t.ParseFingerprint(); err != nil && t.Fingerprint != keyexpr.Custom {
 		problem := keyProblem(err)
-		if !strings.ContainsAny(t.Fingerprint, ":{｛") { // The advice for a key lists forms that a fingerprint cannot have.
-			problem = `must be json:PATH, property:NAME, body or a template such as "{json:a}/{json:b}"`
+		if !keyexpr.IsTemplate(t.Fingerprint) && !slices.ContainsFunc(keyexpr.Fields(t.Fingerprint), keyexpr.IsNamed) {
+			// The advice for a key lists forms that a fingerprint cannot have.
+			problem = `must be json:PATH, property:NAME, body, custom or a template such as "{json:a}/{json:b}"`
 		}
 		r.wrong(path+".fingerprint", shown(t.Fingerprint), "%s", problem)
 	}

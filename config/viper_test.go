@@ -97,7 +97,7 @@ store:
 defaults: {busy_wait: 1s, max_attempts: 5}
 topics:
   - {name: orders, key: keys, tags: paid || refunded, retention: 72h, max_attempts: 3, same_key_as: ["json:no"]}
-  - {name: refunds, key: keys, max_attempts: 0, busy_wait: 0}
+  - {name: refunds, key: custom, fingerprint: custom, max_attempts: 0, busy_wait: 0}
 log: {level: warn}
 `)
 	if err := os.WriteFile(filepath.Join(filepath.Dir(file), "key"), []byte("hunter2\n"), 0o600); err != nil {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect/options"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -16,6 +17,13 @@ type Options struct {
 	Logger    *slog.Logger              // for the listener; nil: Guard.Logger, or else slog.Default()
 	Verifiers map[string]dedup.Verifier // by topic
 	Guard     dedup.Options             // the engine's observer and timeouts
+
+	// Keys has a [key.Func] for each topic with "key: custom". A missing entry is an error. So are an entry for any
+	// other topic, and a built-in extractor, which belongs in the configuration.
+	Keys map[string]*key.Extractor
+
+	// Fingerprints is like Keys, for the topics with "fingerprint: custom".
+	Fingerprints map[string]*key.Extractor
 
 	// Decompress is optional; see [listener.Options].
 	Decompress func(codec string, body []byte) ([]byte, error)
@@ -44,7 +52,8 @@ func Listener(c config.Config, s store.Store, o Options) (listener.Listener, err
 }
 
 func listenerOptions(c config.Config, o Options) (listener.Options, error) {
-	shared, err := options.Shared(c, listener.DefaultKey(), o.Verifiers, o.Guard)
+	own := options.Functions{Keys: o.Keys, Fingerprints: o.Fingerprints, Verifiers: o.Verifiers}
+	shared, err := options.Shared(c, listener.DefaultKey(), own, o.Guard)
 	m := c.RocketMQ
 	out := listener.Options{
 		Application: shared.Application, Topics: shared.Topics, Policy: shared.Policy, Guard: shared.Guard,

@@ -20,6 +20,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect"
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
@@ -226,6 +227,48 @@ func TestAVerifierMustBelongToATopic(t *testing.T) {
 	o.Verifiers["oders"] = verify
 	if _, err := open.Listener(configured(), records, o); err == nil || !strings.Contains(err.Error(), `"oders"`) {
 		t.Errorf("got %v, want an error about the topic that is not there", err)
+	}
+}
+
+func TestCustomAndItsFunctionNeedEachOther(t *testing.T) {
+	t.Parallel()
+	type functions = map[string]*key.Extractor
+	own := key.Func(func(*key.Message) (string, error) { return "1", nil })
+	for name, row := range map[string]struct {
+		setting string
+		given   functions
+		want    string // in the error; "" for none
+	}{
+		"a function":            {"custom", functions{"orders": own}, ""},
+		"alternatives with one": {"custom", functions{"orders": key.FirstOf(key.JSON("id"), own)}, ""},
+		"a path with braces":    {"custom", functions{"orders": key.JSON("{a,b}.a")}, ""},
+		"no function":           {"custom", nil, "is missing"},
+		"a nil entry":           {"custom", functions{"orders": nil}, "is missing"},
+		"a nil function":        {"custom", functions{"orders": key.Func(nil)}, "has no function"},
+		"the default key":       {"custom", functions{"orders": listener.DefaultKey()}, "is a default key"},
+		"a built-in extractor":  {"custom", functions{"orders": key.JSON("no")}, `: "json:no" in the configuration`},
+		"built-in alternatives": {"custom", functions{"orders": key.FirstOf(key.JSON("a"), key.JSON("b"))}, "built-in"},
+		"another setting":       {"body", functions{"orders": own}, ": custom for this topic"},
+		"no setting":            {"", functions{"orders": own}, ": custom for this topic"},
+		"an unknown topic":      {"custom", functions{"orders": own, "oders": own}, `"oders" is not in`},
+	} {
+		for field, o := range map[string]open.Options{"Keys": {Keys: row.given}, "Fingerprints": {Fingerprints: row.given}} {
+			c := configured()
+			c.Topics[0].Key = row.setting
+			if field == "Fingerprints" {
+				c.Topics[0] = config.Topic{Name: "orders", Key: "keys", Fingerprint: row.setting}
+			}
+			must(t, c.Validate())
+			l, err := open.ListenerOptions(c, o)
+			got := functions{"Keys": l.Topics[0].Key, "Fingerprints": l.Topics[0].Fingerprint}[field]
+			text := fmt.Sprint(err)
+			switch {
+			case row.want == "" && (err != nil || got != row.given["orders"]):
+				t.Errorf("%s in %s: got %v, %v; want the function", name, field, got, err)
+			case row.want != "" && (!strings.Contains(text, row.want) || !strings.Contains(text, "Options."+field)):
+				t.Errorf("%s in %s: got %v, want an error with %q", name, field, err, row.want)
+			}
+		}
 	}
 }
 

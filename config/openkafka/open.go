@@ -25,6 +25,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect/configfile"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect/options"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
@@ -36,6 +37,13 @@ type Options struct {
 	Logger    *slog.Logger              // for the listener; nil: Guard.Logger, or else slog.Default()
 	Verifiers map[string]dedup.Verifier // by topic
 	Guard     dedup.Options             // the engine's observer and timeouts
+
+	// Keys has a [key.Func] for each topic with "key: custom". A missing entry is an error. So are an entry for any
+	// other topic, and a built-in extractor, which belongs in the configuration.
+	Keys map[string]*key.Extractor
+
+	// Fingerprints is like Keys, for the topics with "fingerprint: custom".
+	Fingerprints map[string]*key.Extractor
 }
 
 // Listener returns the listener that c describes, and the options to pass to its Run. It does not contact s or Kafka.
@@ -62,7 +70,8 @@ func Listener(c config.Config, s store.Store, o Options) (*kafkalistener.Listene
 }
 
 func listenerOptions(c config.Config, o Options) (kafkalistener.Options, error) {
-	shared, err := options.Shared(c, kafkalistener.DefaultKey(), o.Verifiers, o.Guard)
+	own := options.Functions{Keys: o.Keys, Fingerprints: o.Fingerprints, Verifiers: o.Verifiers}
+	shared, err := options.Shared(c, kafkalistener.DefaultKey(), own, o.Guard)
 	k := c.Kafka
 	out := kafkalistener.Options{
 		Application: shared.Application, Topics: shared.Topics, Policy: shared.Policy, Guard: shared.Guard,

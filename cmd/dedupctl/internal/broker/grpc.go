@@ -21,7 +21,8 @@ import (
 // computes the keys with the shared consumer.
 func NewGRPC(c config.Config, s store.Store) (inspect.Broker, error) {
 	s = orNoStore(s, c)
-	o, err := options.Shared(c, grpcDefaultKey, nil, dedup.Options{Logger: slog.New(slog.DiscardHandler)})
+	silent := dedup.Options{Logger: slog.New(slog.DiscardHandler)}
+	o, err := options.Shared(c, grpcDefaultKey, options.Functions{}, silent)
 	if err != nil {
 		return nil, err
 	}

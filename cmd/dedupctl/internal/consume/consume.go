@@ -21,6 +21,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/openkafka"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/metrics/prommetrics"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -82,6 +83,11 @@ func (o *consumeCommand) run(ctx context.Context, _ []string) error {
 	if err != nil {
 		return err
 	}
+	for _, t := range c.Topics {
+		if err := checkNoFunction("consume", t); err != nil {
+			return err
+		}
+	}
 	if o.grace, err = graceFor(c, o.grace); err != nil {
 		return err
 	}
@@ -109,6 +115,20 @@ func (o *consumeCommand) run(ctx context.Context, _ []string) error {
 		return nil // a signal during startup is not a failure
 	}
 	return err
+}
+
+// checkNoFunction returns an error if a command cannot compute the keys or the fingerprints of a topic.
+func checkNoFunction(command string, t config.Topic) error {
+	setting := "key"
+	switch {
+	case t.Key == keyexpr.Custom:
+	case t.Fingerprint == keyexpr.Custom:
+		setting = "fingerprint"
+	default:
+		return nil
+	}
+	return cli.UsageError(fmt.Sprintf("%s: topic %s has %s: custom, a Go function that only your service has; "+
+		"use your service, or an expression such as json:PATH", command, t.Name, setting))
 }
 
 // graceFor returns the time between SIGTERM and SIGKILL for a command: the value of --kill-after, or a default if that

@@ -12,8 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/saved"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/toolconfig"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/textfile"
 )
 
@@ -29,6 +31,7 @@ type produceCommand struct {
 	lines           string
 	content         []byte // the content of --file
 	count, resend   int
+	hasKeyFunction  bool // the topic has key: custom, so the tool cannot check the message
 }
 
 // NewProduceCommand returns "dedupctl produce".
@@ -59,6 +62,8 @@ func (o *produceCommand) run(ctx context.Context, _ []string) error {
 	if err != nil {
 		return err
 	}
+	c, functions := saved.ReplaceCustom(c)
+	o.hasKeyFunction = functions[o.topic].Key
 	if o.lines != "" {
 		return o.sendLines(ctx, c)
 	}
@@ -165,8 +170,10 @@ func (o *produceCommand) send(ctx context.Context, c config.Config) (err error) 
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	if _, err := o.message(c, 1).key(c); err != nil && isBusinessKey(keyExpression(c, o.topic)) {
-		o.Log.Warn("dedupctl: " + err.Error() + "; see --body")
+	if !o.hasKeyFunction && isBusinessKey(topicNamed(c, o.topic).Key) {
+		if _, err := o.message(c, 1).key(c); err != nil {
+			o.Log.Warn("dedupctl: " + err.Error() + "; see --body")
+		}
 	}
 	distinct := 0
 	resent := 0
@@ -188,14 +195,16 @@ func (o *produceCommand) send(ctx context.Context, c config.Config) (err error) 
 }
 
 // message builds the test message with the given number, from 1. The business key goes into KEYS or the key of the
-// Kafka record, and also into the property NAME if the topic is configured with "key: property:NAME".
+// Kafka record, and also into the properties that the topic takes its key from.
 func (o *produceCommand) message(c config.Config, number int) testMessage {
-	m := testMessage{topic: o.topic, tag: o.tag, keys: o.key}
+	m := testMessage{topic: o.topic, tag: o.tag, keys: o.key, properties: map[string]string{}}
 	if o.count > 0 {
 		m.keys = fmt.Sprintf("%s-%d", o.key, number)
 	}
-	if name, ok := strings.CutPrefix(keyExpression(c, o.topic), "property:"); ok {
-		m.properties = map[string]string{name: m.keys}
+	for _, field := range keyFields(topicNamed(c, o.topic).Key) {
+		if name, ok := strings.CutPrefix(field, "property:"); ok {
+			m.properties[name] = m.keys
+		}
 	}
 	switch {
 	case o.file != "":
@@ -208,14 +217,25 @@ func (o *produceCommand) message(c config.Config, number int) testMessage {
 	return m
 }
 
-// keyExpression returns where a topic's business key is configured to be, such as "json:order.no", or "" if unset.
-func keyExpression(c config.Config, topic string) string {
+// keyFields returns the fields that can hold the whole business key. A key of several values, such as a shop and an
+// order, has none.
+func keyFields(expression string) []string {
+	t, _ := keyexpr.Split(expression) // The configuration has been validated.
+	values := slices.DeleteFunc(t.Placeholders, func(p string) bool { return !keyexpr.Varies(p) })
+	if len(values) != 1 {
+		return nil
+	}
+	return keyexpr.Alternatives(values[0])
+}
+
+// topicNamed returns the settings of a topic, or the zero value if it is not in the configuration.
+func topicNamed(c config.Config, name string) config.Topic {
 	for _, t := range c.Topics {
-		if t.Name == topic {
-			return t.Key
+		if t.Name == name {
+			return t
 		}
 	}
-	return ""
+	return config.Topic{}
 }
 
 // unknownTopicWarning returns a warning if the topic is not in the configuration, and "" otherwise.

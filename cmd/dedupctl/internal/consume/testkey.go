@@ -4,14 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/toolconfig"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/saved"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/textfile"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
@@ -56,6 +56,10 @@ func (o *testKeyCommand) run(context.Context, []string) error {
 	if text := unknownTopicWarning(c, o.topic); text != "" {
 		return cli.UsageError("config test-key: " + text)
 	}
+	if err := checkNoFunction("config test-key", topicNamed(c, o.topic)); err != nil {
+		return err
+	}
+	c, _ = saved.ReplaceCustom(c) // Only other topics can have functions.
 	if c.UsesKafka() && o.tag != "" {
 		return cli.UsageError("config test-key: Kafka does not support tags: remove --tag")
 	}
@@ -67,6 +71,9 @@ func (o *testKeyCommand) run(context.Context, []string) error {
 	k, err := acceptedKey(c, o.testMessage)
 	if err == nil {
 		_, err = fmt.Fprintln(o.Stdout, k)
+		if keyexpr.IsUnset(k.ID) {
+			fmt.Fprintln(o.Stderr, "warning: the ID looks unset, and all such orders share this key; check the producer")
+		}
 		return err
 	}
 	withoutMark := o.testMessage
@@ -93,7 +100,7 @@ func acceptedKey(c config.Config, m testMessage) (store.Key, error) {
 // checkFingerprint returns an error if the fingerprint of a configured topic fails on the message. A missing field is
 // an error too, because it may be misspelled.
 func checkFingerprint(c config.Config, m testMessage) error {
-	topic := c.Topics[slices.Index(toolconfig.TopicNames(c), m.topic)]
+	topic := topicNamed(c, m.topic)
 	f, err := topic.ParseFingerprint()
 	if f == nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/broker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
@@ -56,7 +57,7 @@ func (m testMessage) fields(c config.Config) *key.Message {
 // key returns the key that the configured consumers would compute for the message, or an error that says why the
 // message has no business key.
 func (m testMessage) key(c config.Config) (store.Key, error) {
-	expr := keyExpression(c, m.topic)
+	expr := topicNamed(c, m.topic).Key
 	if !isBusinessKey(expr) {
 		return store.Key{}, fmt.Errorf("no business key, so a message that the producer resends will run again: set a key "+
 			"for topic %s in the configuration, such as key: json:order.no", m.topic)
@@ -90,7 +91,7 @@ func (m testMessage) rocketMQKey(c config.Config) (_ store.Key, found bool, _ er
 }
 
 func (m testMessage) kafkaKey(c config.Config) (_ store.Key, found bool, _ error) {
-	find, err := key.Parse(keyExpression(c, m.topic), nil)
+	find, err := key.Parse(topicNamed(c, m.topic).Key, nil)
 	if err != nil {
 		return store.Key{}, false, err
 	}
@@ -100,5 +101,5 @@ func (m testMessage) kafkaKey(c config.Config) (_ store.Key, found bool, _ error
 
 // isBusinessKey reports whether a topic's "key" setting selects a business key rather than the message ID.
 func isBusinessKey(expression string) bool {
-	return expression != "" && expression != "default" && expression != "message_id"
+	return expression != "" && expression != "default" && !keyexpr.Reads(expression, "message_id")
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/broker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/saved"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config/open"
@@ -51,6 +52,7 @@ func runValidate(t *cli.Tool, args []string) error {
 
 // checkConsumer finds the settings that the stores, the listeners and the clients reject before they contact a server.
 func checkConsumer(c config.Config) (warnings config.Problems, err error) {
+	c, _ = saved.ReplaceCustom(c) // No key is computed here.
 	problems, warnings := broker.CheckListener(c)
 	problems = append(problems, storeadmin.Validate(c)...)
 	if len(problems) > 0 {

@@ -3,18 +3,33 @@ package consume
 import (
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 )
 
 // validateFile runs "dedupctl config validate" on a file with these sections, and with valid ones for those that are
 // missing. It returns the error and the warnings, without the name of the file.
 func validateFile(t *testing.T, sections string) string {
+	t.Helper()
+	file := writeFile(t, sections)
+	var out strings.Builder
+	if err := runValidate(&cli.Tool{Stdout: io.Discard, Stderr: &out}, []string{file}); err != nil {
+		fmt.Fprintln(&out, err)
+	}
+	return strings.ReplaceAll(out.String(), file+": ", "")
+}
+
+// writeFile returns the name of a file with these sections, and with valid ones for those that are missing.
+func writeFile(t *testing.T, sections string) string {
 	t.Helper()
 	for name, valid := range map[string]string{"topics: ": "[{name: a, key: keys}]", "store: ": "{redis: {addrs: [a:1]}}"} {
 		if !strings.Contains(sections, name) {
@@ -28,11 +43,7 @@ func validateFile(t *testing.T, sections string) string {
 	if err := os.WriteFile(file, []byte("{"+sections+"}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var out strings.Builder
-	if err := runValidate(&cli.Tool{Stdout: io.Discard, Stderr: &out}, []string{file}); err != nil {
-		fmt.Fprintln(&out, err)
-	}
-	return strings.ReplaceAll(out.String(), file+": ", "")
+	return file
 }
 
 func TestValidateShowsConstructorErrorsUnderTheirKeys(t *testing.T) {
@@ -100,6 +111,8 @@ func TestValidateShowsConstructorErrorsUnderTheirKeys(t *testing.T) {
 
 		{kafka + "}, application: shop", `warning: application: "shop": consumer groups with the same application`},
 		{"topics: [{name: a, key: message_id}]", `warning: topics[0].key: "message_id": set a business key`},
+		{"topics: [{name: a, key: '{message_id}'}]", `warning: topics[0].key: …set a business key`},
+		{"topics: [{name: a, key: 'v2:{message_id}'}]", `warning: topics[0].key: …set a business key`},
 		{"defaults: {max_consume_time: 15m}", "warning: defaults.max_consume_time: 15m: …after rocketmq.consume_timeout (15m):"},
 		{"defaults: {max_consume_time: 14m30s}", "warning: defaults.store_wait: 1m40s: …set on_store_down: retry"},
 	} {
@@ -116,5 +129,51 @@ func TestConstructorErrorIncludesTheVariable(t *testing.T) {
 	const want = "environment DEDUP_STORE_REDIS_PREFIX: store.redis.prefix: "
 	if got := validateFile(t, "log: {}"); !strings.HasPrefix(got, want) {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestCommandsUnderstandEveryFormOfAKey(t *testing.T) {
+	const topics = `topics: [{name: own, key: custom}, {name: sum, key: keys, fingerprint: custom},
+  {name: or, key: json:a || json:b, fingerprint: json:c || json:b}, {name: zero, key: json:a}`
+	rocket := writeFile(t, topics+`, {name: id, key: "v2:{message_id}"}]`)
+	both := []string{rocket, writeFile(t, "kafka: {brokers: [a:1], group: g}, "+topics+"]")}
+	const testKey = "--body - --keys K --config FILE --topic "
+	for _, row := range []struct {
+		command    func(*cli.Tool) *cobra.Command
+		args, want string
+		files      []string
+	}{
+		{NewValidateCommand, "FILE", "ok\n<nil>$", both},
+		{NewConsumeCommand, "--exec true --config FILE", "^consume: topic own has key: custom, ", both},
+		{NewTestKeyCommand, testKey + "own", "^config test-key: topic own has key: custom, ", both},
+		{NewTestKeyCommand, testKey + "sum", "topic sum has fingerprint: custom, ", both},
+		{NewTestKeyCommand, testKey + "or", "^g:or::B\n<nil>$", both},
+		{NewTestKeyCommand, testKey + "zero", "^g:zero::0\nwarning: the ID looks unset.*\n<nil>$", both},
+		{NewTestKeyCommand, testKey + "id", "^no business key, so", []string{rocket}},
+	} {
+		for _, file := range row.files {
+			var out strings.Builder
+			c := row.command(&cli.Tool{Stdin: strings.NewReader(`{"a":0,"b":"B"}`), Stdout: &out, Stderr: &out})
+			c.SetArgs(strings.Fields(strings.Replace(row.args, "FILE", file, 1)))
+			c.SilenceErrors = true
+			c.SilenceUsage = true
+			err := c.ExecuteContext(t.Context())
+			if got := out.String() + fmt.Sprint(err); !regexp.MustCompile(row.want).MatchString(got) {
+				t.Errorf("%s %s: got %q, want %q", c.Name(), row.args, got, row.want)
+			}
+		}
+	}
+}
+
+func TestProduceSetsThePropertyThatHoldsTheKey(t *testing.T) {
+	id := map[string]string{"ID": "K"}
+	for expression, want := range map[string]map[string]string{
+		"property:ID": id, "{property:ID}": id, "v2:{tag}/{property:ID}": id, "json:a || property:ID": id,
+		"{property:SHOP}/{json:no}": nil, "json:no": nil, "": nil,
+	} {
+		c := config.Config{Topics: []config.Topic{{Name: "orders", Key: expression}}}
+		if got := (&produceCommand{topic: "orders", key: "K"}).message(c, 1).properties; !maps.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", expression, got, want)
+		}
 	}
 }

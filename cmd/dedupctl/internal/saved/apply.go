@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
@@ -54,6 +55,26 @@ func Apply(c config.Config, s status.Settings, other []string) (config.Config, m
 	return c, functions, errors.Join(errs...)
 }
 
+// ReplaceCustom does for a file what [Apply] does for saved settings. It returns a copy of c that needs none of the
+// service's Go functions, and the topics that use them. Never use the keys or fingerprints computed for those topics.
+func ReplaceCustom(c config.Config) (config.Config, map[string]Functions) {
+	functions := map[string]Functions{}
+	c.Topics = slices.Clone(c.Topics)
+	for i, t := range c.Topics {
+		f := Functions{Key: t.Key == keyexpr.Custom, Fingerprint: t.Fingerprint == keyexpr.Custom}
+		if f.Key {
+			c.Topics[i].Key = placeholder
+		}
+		if f.Fingerprint {
+			c.Topics[i].Fingerprint = placeholder
+		}
+		if f != (Functions{}) {
+			functions[t.Name] = f
+		}
+	}
+	return c, functions
+}
+
 // replaceFunction replaces an expression that the tool cannot or must not evaluate. That includes one that
 // only the consumer's version of the library accepts.
 func replaceFunction(expression *string) (replaced bool) {
@@ -72,14 +93,16 @@ func parses(expression string) bool {
 // Limits of a saved key expression.
 const (
 	maxExpression = 500 // bytes
-	maxModifiers  = 3   // such as @fromstr
+	maxModifiers  = 3   // in one path, such as @fromstr
 )
 
 // isCostly reports whether an expression could use up the tool's memory. In a JSON path, each pair of brackets and
 // each modifier can double the size of the body.
 func isCostly(expression string) bool {
-	_, path, _ := strings.Cut(expression, "json:")
-	return len(expression) > maxExpression || strings.Contains(path, "[") || strings.Count(path, "@") > maxModifiers
+	return len(expression) > maxExpression || slices.ContainsFunc(keyexpr.Fields(expression), func(field string) bool {
+		path, isJSON := strings.CutPrefix(field, "json:")
+		return isJSON && (strings.Contains(path, "[") || strings.Count(path, "@") > maxModifiers)
+	})
 }
 
 // ApplyToStore returns c updated with the consumers' record format and store layers. It keeps c's addresses and table.

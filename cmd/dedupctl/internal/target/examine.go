@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/broker"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/saved"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/toolconfig"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/config"
@@ -68,7 +69,7 @@ func (s *Session) checkFile() (all []diag.Finding) {
 			all = append(all, diag.Found(check, "%v", p).If(true, level, why, fix))
 		}
 	}
-	c := s.given
+	c, _ := saved.ReplaceCustom(s.given)                 // No key is computed here.
 	c.Store.MySQL = storeadmin.FirstShard(c.Store.MySQL) // Consumers open their shards in Go.
 	list(slices.Concat(s.Unread, storeadmin.Validate(c)), diag.Problem, "consumers will fail to start")
 	if s.Unread != nil || s.connection.File == "" || s.OverGRPC || (len(c.Topics) == 0 && s.Learned) {

@@ -42,7 +42,7 @@ type learning struct {
 // application of a full key on the command line, or "". A store that fails is not an error here, because s.Admin
 // reports it.
 func (s *Session) Learn(ctx context.Context, keyApplication string) error {
-	s.Config = s.given
+	s.Config, s.functions = saved.ReplaceCustom(s.given)
 	s.Application = s.applicationFlag
 	application := cmp.Or(s.Application, s.given.KeyApplication(), keyApplication)
 	s.applications = applicationsToRead(application, keyApplication)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/saved"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
@@ -90,6 +91,9 @@ func (b *listedBroker) correct(ctx context.Context, m *inspect.Message, f saved.
 	case f.Key && known.key.ID != "":
 		m.Key = known.key
 		m.Err = nil
+		if keyexpr.IsUnset(known.key.ID) { // Different orders share this key, and only their fingerprints differ.
+			m.Fingerprint = cmp.Or(m.Fingerprint, known.fingerprint)
+		}
 	case f.Key:
 		m.Key.ID = ""
 		m.Err = status.ErrNotListed
