@@ -168,7 +168,8 @@ func (t Topic) check(path string, r *report) {
 	}
 	if t.Key != "" && t.Key != keyexpr.Custom {
 		if _, err := key.Parse(t.Key, nil); err != nil {
-			r.wrong(path+".key", shown(t.Key), "%s", keyProblem(err))
+			problem := strings.Replace(keyProblem(err), "default, or", "default, custom, or", 1)
+			r.wrong(path+".key", shown(t.Key), "%s", problem)
 		}
 	}
 	if _, err := key.ParseMissing(t.MissingKey); err != nil {

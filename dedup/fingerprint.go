@@ -32,6 +32,7 @@ const (
 	// DeadLetterConflict ends the delivery with the outcome [Dead] and the error [ErrConflict].
 	DeadLetterConflict ConflictAction = iota + 1
 	// SkipConflict skips the message like a duplicate. It is still logged, and [Result].Conflict is set.
+	// Listeners ignore it for a key that has only zeros.
 	SkipConflict
 )
 

@@ -127,7 +127,7 @@ func (e *Event) attrs() []slog.Attr {
 	add(e.RetryAfter > 0, slog.Duration("retry_after", e.RetryAfter))
 	add(e.completion != 0, slog.String("completion", e.completion.String()))
 	add(e.Redelivered, slog.Bool("redelivered", true))
-	add(e.Conflict && keyexpr.IsUnset(e.Key.ID), slog.String("hint", "the ID looks unset, so this is another order"))
+	add(e.Conflict && keyexpr.IsUnset(e.Key.ID), slog.String("hint", "the ID looks unset, so this may be another order"))
 	add(e.Fallback, slog.Bool("fallback_key", true))
 	add(e.Unprotected, slog.Bool("unprotected", true))
 	add(e.Shadow, slog.Bool("shadow", true))

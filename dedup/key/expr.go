@@ -17,7 +17,7 @@ const templatePieces = "{topic}, {tag}, {keys}, {property:NAME}, {json:PATH}, {b
 
 var (
 	// secondField matches two fields that are written as one, such as json:shop/json:no.
-	secondField = regexp.MustCompile(`^(?:json|property):[^"\\]+?(?:｝?[-/,;+ |，；]|｝.) *｛?(?:json|property):.`)
+	secondField = regexp.MustCompile(`^(?:json|property):[^"\\]+?(?:｝?[-/,;+ |，；｜]|｝.) *｛?(?:json|property):.`)
 	// bracedField matches a placeholder in literal or full-width braces.
 	bracedField = regexp.MustCompile(`(?i)[{｛] *(topic|tag|keys|body|message_id|(?:json|property)[:：][^{}｝]+?) *[}｝]`)
 	// bareField matches a placeholder without braces. Ordinary words, such as keys and body, can be meant as text.

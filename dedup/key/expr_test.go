@@ -88,7 +88,7 @@ func TestParseSaysWhatIsAllowed(t *testing.T) {
 		"json:id ||":                "on each side",
 		"json:id ||| json:no":       "on each side",
 		"json:id | json:no":         "write json:id || json:no",
-		"json:id ｜｜ json:no":        "write json:id || json:no",
+		"json:id｜｜json:no":          "write json:id || json:no",
 		"json:id || json:$.no":      "JSONPath",
 		"json:id || {json:no}":      "braces are not allowed",
 		"json:id || keys":           "on RocketMQ, write property:KEYS",
@@ -111,6 +111,7 @@ func TestFirstOf(t *testing.T) {
 	custom := key.Func(func(m *key.Message) (string, error) { return m.Keys, nil })
 	runKeyCases(t, []keyCase{
 		{"a nil UUID", key.FirstOf(id, no), message(`{"id":"00000000-0000-0000-0000-000000000000","no":7}`), "7", ""},
+		{"zero bytes", key.FirstOf(key.Property("ID"), no), message(`{"no":7}`, "ID", "\x00\x00"), "7", ""},
 		{"a repeated field", key.FirstOf(id, no), message(`{"id":1,"id":2,"no":7}`), "", "repeated"},
 		{"a repeated second field", key.FirstOf(id, no), message(`{"no":1,"no":2}`), "", "repeated"},
 		{"an object", key.FirstOf(id, no), message(`{"id":{},"no":7}`), "", "must be a string or a number"},

@@ -223,7 +223,7 @@ func TestAFingerprintThatCannotWorkIsRejectedAtTheStart(t *testing.T) {
 		{index, key.JSON(""), "a path is required"},
 		{index, key.JSON("$.order.amount"), "write a path such as items.0.id"},
 		{index, key.Template("{json:amount}/{message_id}"), "different ID"},
-		{index, key.Template("json:amount={json:amount}/{message_id}"), "different ID"},
+		{index, key.Template("json:{message_id}"), "different ID"},
 		{index, key.FirstOf(key.JSON("amount"), key.MessageID()), "cannot be an alternative"},
 	} {
 		o := consumer.Options{Group: "billing", Topics: []key.Topic{{Name: "orders", Fingerprint: c.fingerprint}}}

@@ -577,15 +577,6 @@ func TestTheAutomaticPause(t *testing.T) {
 			p.ProcessEach(p.Context(), copies, 2, func(*consumer.Item[message]) {})
 			p.awaitIdle()
 		},
-		"a success in an idle pause gives the next outage the whole safe limit": func(p *pausing) {
-			p.keepFailing(50 * time.Minute)
-			time.Sleep(5 * time.Minute)
-			p.failWith(nil)
-			p.try("healthy")
-			p.failWith(errBank)
-			p.keepFailing(50 * time.Minute)
-			p.wantPaused("in the second outage", true)
-		},
 		"a slow bad retry reaches the safe limit although new orders succeed": func(p *pausing) {
 			for minute := 0; p.Pauses.IsPaused("orders"); minute += 3 {
 				time.Sleep(3 * time.Minute)

@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
@@ -162,14 +163,22 @@ func TestALookupListsTheKeysOfAnOrderButNoChangeSelectsThem(t *testing.T) {
 func TestOrdersWithAnUnsetIDStayOpenDeadLetters(t *testing.T) {
 	t.Parallel()
 	onBothBrokers(t, func(t *testing.T, s fixture) {
-		s.consume(t, "true")
+		s.consume(t, `[ "$DEDUP_KEY" = 0 ] || exit 65`)
+		s.produce(t, "K", "--count", "2", "--body", `{"id":"00","for":"{key}"}`)
+		s.awaitOutput(t, "get 00", `open dead letters: 2\.`)
+		records, application := s.auditedStore(t)
+		wait.Until(t, "both to be listed", func() bool {
+			list, _ := status.ReadInventory(t.Context(), records, application) // After an error, it is empty.
+			return len(list.Entries) == 2
+		})
+		s.says(t, 1, "mark-done 00 --yes --reason test", "can close or skip different orders")
 		s.produce(t, "K", "--body", `{"id":0}`)
 		s.awaitOutput(t, "get 0", `status: +done`, `warning: +the ID looks unset`)
 		s.produce(t, "K", "--body", `{"id":0}`)
 		s.produce(t, "K", "--count", "38", "--body", `{"id":0,"for":"{key}"}`)
 		s.awaitOutput(t, "get 0", `open dead letters: 38\.`, `only after it was resent with its ID: dedupctl dismiss`)
 		s.says(t, 1, "replay 0 --yes --reason test", "undo nothing")
-		s.awaitOutput(t, "audit --since 1h --recheck 1ms --verbose", `done: +2\b`, `dead\D*: +38\b`)
+		s.awaitOutput(t, "audit --since 1h --recheck 1ms --verbose", `done: +2\b`, `dead\D*: +40\b`)
 		v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
 		matches(t, v.text(http.Get(v.site+"find?q=0")), `the ID looks unset`)
 	}, "key: keys", "key: 'json:id', on_conflict: skip")

@@ -48,10 +48,12 @@ func Split(expression string) (Template, error) {
 	return SplitTemplate(expression)
 }
 
+var knownPlaceholder = regexp.MustCompile(`\{(json:|property:|(keys|body|message_id)\})`)
+
 // IsTemplate reports whether an expression has its placeholders in braces.
 func IsTemplate(expression string) bool {
 	if IsNamed(expression) { // A path can have braces, and a template can start with a label, as in json:no={json:no}.
-		return strings.Contains(expression, "{json:") || strings.Contains(expression, "{property:")
+		return knownPlaceholder.MatchString(expression)
 	}
 	return strings.ContainsAny(expression, "{}｛｝")
 }

@@ -48,11 +48,11 @@ func (t Template) Values(key string) (values []string) {
 	return nil
 }
 
-// IsUnset reports whether an ID looks as if the producer had not set it: it has only zeros, hyphens and dots, as an
-// unset number or UUID does.
+// IsUnset reports whether an ID looks as if the producer had not set it: it has only zeros, zero bytes, hyphens and
+// dots, as an unset number or UUID does.
 func IsUnset(id string) bool {
 	for i := range len(id) {
-		if id[i] != '0' && id[i] != '-' && id[i] != '.' {
+		if id[i] != '0' && id[i] != 0 && id[i] != '-' && id[i] != '.' {
 			return false
 		}
 	}

@@ -18,7 +18,6 @@ type idler struct {
 	lastStart time.Time // of a probe
 	idleSince time.Time
 	spent     time.Duration // of the safe limit, before the pause became idle
-	recovered bool          // a message has succeeded since the latest failure
 }
 
 // keepBusy keeps the pause from becoming idle for delay plus quietTime.
@@ -26,15 +25,6 @@ func (i *idler) keepBusy(delay time.Duration) {
 	if until := time.Now().Add(delay + quietTime); until.After(i.busyUntil) {
 		i.busyUntil = until
 	}
-}
-
-// noteResult gives a new outage the whole safe limit. It is new if the first failure after a success and an idle time
-// is that of an untried message. A retry that fails may be a bad message, which must reach the limit.
-func (t *topic) noteResult(d *Delivery) {
-	if d.Result == Failed && t.recovered && t.idle && !d.Tried {
-		t.spent = 0
-	}
-	t.recovered = d.Result == Succeeded || (t.recovered && d.Result != Failed)
 }
 
 // checkIdle makes an automatic pause idle or busy, or ends it if no retry can be left. The caller holds mu.

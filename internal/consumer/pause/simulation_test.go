@@ -282,13 +282,15 @@ func TestTypicalAutomaticPauses(t *testing.T) {
 		"a member without retries":        {Burst: 40, Members: 2},
 		"a channel stays down":            {Gap: 40 * ms, Channel: 0.3},
 		"a forced resume":                 {Bad: 60, Gap: time.Second, Force: true},
+		"retries take over a minute":      {Burst: 12, Outage: time.Hour, RetryDelay: 2 * time.Minute},
 		"half of the orders need no bank": {Gap: 200 * ms, Free: 0.5, Failure: 5 * time.Second, Outage: 15 * time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s.Members = cmp.Or(s.Members, 1)
 			s.Outage = cmp.Or(s.Outage, 100*time.Second)
 			s.Failure = cmp.Or(s.Failure, 5*ms)
-			s.Bunch, s.Retries, s.RetryDelay = 1, 15, 10*time.Second
+			s.RetryDelay = cmp.Or(s.RetryDelay, 10*time.Second)
+			s.Bunch, s.Retries = 1, 15
 			w := simulate(t, s, map[string]int{})
 			if len(w.broken) > 0 {
 				t.Errorf("%q", w.broken)

@@ -211,6 +211,10 @@ var (
 		en: "The ID looks unset. Until the record expires or is forgotten, every order with this key is skipped.",
 		zh: "这个 ID 像是忘了赋值。在记录过期或被删除之前，带这个键的订单都会被跳过。",
 	}
+	ClosesOtherOrders = &Code{
+		en: "the ID looks unset, so a done key can close or skip different orders; dismiss each dead letter instead",
+		zh: "这个 ID 像是忘了赋值，标记完成可能会关闭或跳过其他订单，请改为逐条忽略死信",
+	}
 	NoFingerprint = &Code{
 		en: "A key was marked as done without a fingerprint, because its failed messages differ or cannot be read, or " +
 			"the fingerprint setting has changed. Any message with that key is skipped, and is not a conflict.",

@@ -34,8 +34,7 @@ var (
 		zh: "以下幂等键配置不会生成这个业务键，所以这个结果不适用于这些 Topic 的订单：$1",
 	}
 	DoneNotSearched = &Code{
-		en: "done keys that have this ID as one field were not searched in these topics, so look them up by the whole " +
-			"key: $1",
+		en: "these topics use a key template, so their done keys were not searched, and need the whole key: $1",
 		zh: "以下 Topic 的幂等键由模板生成，没有按字段查找其中已完成的键，请写全业务键再查：$1",
 	}
 	FailuresUnlisted = &Code{
@@ -47,10 +46,10 @@ var (
 		zh: "有 $1 个键只登记了哈希值，无法按字段查找",
 	}
 	UnsetID = &Code{
-		en: "the ID looks unset, so different orders may share this key: fix the producer, undo nothing, and dismiss " +
-			"each dead letter only after it was resent with its ID",
+		en: "the ID looks unset, so different orders may share this key: fix the producer, undo nothing, have all but " +
+			"the order that ran resent with their IDs, and only then dismiss the dead letters",
 		zh: "这个 ID 像是忘了赋值，不同的订单可能共用了这个键：请修正生产者，不要撤销任何操作，" +
-			"每条死信都要等带上正确的 ID 重发之后再忽略",
+			"让生产者带上正确的 ID 重发（已执行的那笔除外），之后再忽略死信",
 	}
 	MissingTag = &Code{
 		en: "the key has no tag, but all known records of its topic have one: add the message's tag, as in $1",

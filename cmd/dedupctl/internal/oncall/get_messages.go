@@ -215,7 +215,7 @@ func printMessageTable(w io.Writer, list messageList, verbose bool) {
 	for _, m := range list.found {
 		switch {
 		case m.Conflict && keyexpr.IsUnset(m.Key.ID):
-			fmt.Fprintf(w, "Conflict: %s is another order, whose ID looks unset.\n", m.ID)
+			fmt.Fprintf(w, "Conflict: %s is probably another order, because its ID looks unset.\n", m.ID)
 		case m.Conflict:
 			fmt.Fprintf(w, "\nConflict: the fingerprint of %s differs from its key's record. Compare with --body.\n", m.ID)
 		}

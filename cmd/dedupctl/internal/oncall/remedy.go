@@ -69,7 +69,7 @@ func (op *operator) printDeadLetterSteps(
 	ctx context.Context, w io.Writer, e ops.Entry, open []ops.Entry, topic string,
 ) {
 	op.printHowToRun(ctx, w, e, open, topic)
-	if canRun(e) {
+	if canRun(e) && e.UnsetID() == nil {
 		markDone := op.SuggestFor("mark-done", e.Key.String(), "--reason", "WHY")
 		op.offer(ctx, w, "if it was already handled manually", markDone, ops.MarkDone, e)
 	}
