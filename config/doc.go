@@ -42,7 +42,8 @@
 // your code has replaced the loaded value. Only the password is taken from a DSN, because another address or user can
 // be another store. If the rest has changed, or the file is unreadable or empty, the last password stays in use, and
 // one warning goes to slog.Default. RocketMQ's keys and the sentinels' own password are read only once, because those
-// clients cannot change them. Kubernetes does not update a Secret that is mounted with subPath.
+// clients cannot change them. Kubernetes does not update a Secret that is mounted with subPath. Each TLS handshake
+// reads cert_file and key_file again, but not ca_file.
 //
 // # Keys
 //

@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"log/slog"
+	"sync"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect/configfile"
 )
@@ -43,6 +45,7 @@ func (t TLS) check(path string, r *report) {
 }
 
 // Config reads the PEM files and returns the TLS settings, or nil if TLS is not enabled. Any error is a [Problem].
+// Each handshake reads the client's certificate again, and uses the previous one if that fails.
 func (t TLS) Config() (*tls.Config, error) {
 	if !t.Enabled {
 		return nil, nil
@@ -61,6 +64,16 @@ func (t TLS) Config() (*tls.Config, error) {
 	if t.CertFile == "" && t.KeyFile == "" {
 		return c, nil
 	}
+	pair, err := t.readPair()
+	if err != nil {
+		return nil, err
+	}
+	c.Certificates = []tls.Certificate{*pair}
+	c.GetClientCertificate = (&clientCertificate{files: t, pair: pair}).get
+	return c, nil
+}
+
+func (t TLS) readPair() (*tls.Certificate, error) {
 	var pems [2][]byte
 	for i, part := range []struct{ key, file string }{{"cert_file", t.CertFile}, {"key_file", t.KeyFile}} {
 		if part.file == "" {
@@ -76,8 +89,32 @@ func (t TLS) Config() (*tls.Config, error) {
 	if err != nil {
 		return nil, fileProblem("cert_file", t.CertFile, err)
 	}
-	c.Certificates = []tls.Certificate{pair}
-	return c, nil
+	return &pair, nil
+}
+
+// clientCertificate follows a certificate that is renewed in its files.
+type clientCertificate struct {
+	files TLS
+
+	mu      sync.Mutex // guards the fields below, and is held while reading, so that an older read cannot win
+	pair    *tls.Certificate
+	failing bool // the latest read has failed, and that was logged
+}
+
+func (c *clientCertificate) get(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	pair, err := c.files.readPair()
+	if err == nil {
+		c.pair = pair
+	} else if !c.failing {
+		slog.Warn("dedup: new connections still use the previous client certificate", "error", err)
+	}
+	c.failing = err != nil
+	if request.SupportsCertificate(c.pair) != nil { // As crypto/tls does, let the server decide whether it needs one.
+		return new(tls.Certificate), nil
+	}
+	return c.pair, nil
 }
 
 func fileProblem(key, file string, err error) Problem {

@@ -4,6 +4,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
@@ -170,6 +171,30 @@ func TestTLSFiles(t *testing.T) {
 	}
 	if off, err := (config.TLS{}).Config(); off != nil || err != nil {
 		t.Errorf("got %v, %v, want nil without TLS", off, err)
+	}
+}
+
+func TestAHandshakeRereadsTheClientCertificate(t *testing.T) {
+	cert, key := pair(t)
+	newCert, newKey := pair(t)
+	c, err := config.TLS{Enabled: true, CertFile: cert, KeyFile: key}.Config()
+	renewed, errRenewed := tls.LoadX509KeyPair(newCert, newKey)
+	if err != nil || errRenewed != nil {
+		t.Fatal(err, errRenewed)
+	}
+	request := &tls.CertificateRequestInfo{
+		Version: tls.VersionTLS13, SignatureSchemes: []tls.SignatureScheme{tls.ECDSAWithP256AndSHA256, tls.Ed25519},
+	}
+	for _, step := range []struct {
+		from, to string
+		want     tls.Certificate
+	}{{newCert, cert, c.Certificates[0]}, {newKey, key, renewed}, {key, newKey, renewed}} {
+		if err := os.Rename(step.from, step.to); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := c.GetClientCertificate(request); err != nil || !step.want.Leaf.Equal(got.Leaf) {
+			t.Errorf("after moving %s: got another certificate, or %v", step.from, err)
+		}
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	core "github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // Wrap returns a callback to subscribe with in place of your existing one. It filters duplicates out of the batch and
@@ -112,6 +113,11 @@ func (l *base) TxBatch(h TxBatchHandler) Callback {
 }
 
 func (l *base) acceptTx(h *handler) Callback {
+	if _, simulated := store.As[rmq.CrashStore](l.store); simulated { // The test may be about another handler.
+		return l.register(h, func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+			return consumer.ConsumeRetryLater, rmq.ErrTxInCrashTest
+		})
+	}
 	if !l.core.Guard.Transacts() {
 		return l.reject(h, "Tx requires a store that supports transactions, such as mysqlstore")
 	}

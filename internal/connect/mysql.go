@@ -109,7 +109,7 @@ func driverOptions(c config.MySQL) (*mysql.Config, error) {
 	o.User = c.Username
 	o.Passwd = c.Password.Reveal()
 	if c.DSN != "" {
-		if o, err = mysql.ParseDSN(c.DSN.Reveal()); err != nil {
+		if o, err = mysql.ParseDSN(strings.TrimSpace(c.DSN.Reveal())); err != nil {
 			return nil, rejectedDSN(err)
 		}
 	}

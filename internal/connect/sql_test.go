@@ -75,7 +75,7 @@ func TestADSNKeepsItsOwnValuesAndGetsTheMissingOnes(t *testing.T) {
 		}
 		return o
 	}
-	filled := driver("u:p@tcp(db:3306)/d?loc=Local&time_zone=%27%2B08%3A00%27")
+	filled := driver("\n u:p@tcp(db:3306)/d?loc=Local&time_zone=%27%2B08%3A00%27 \t")
 	if filled.Timeout != 5*time.Second || filled.ReadTimeout != 0 || filled.WriteTimeout != 0 ||
 		filled.Params["time_zone"] != "'+08:00'" ||
 		filled.Loc != time.Local || filled.User != "u" || filled.Passwd != "p" || filled.Params["autocommit"] != "1" || len(filled.Params) != 4 {

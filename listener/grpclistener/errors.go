@@ -39,7 +39,8 @@ func (e *callError) remedy() string {
 	case e.code != pb.Code_CODE_UNSPECIFIED:
 		return "check the proxy and broker logs"
 	case strings.Contains(e.text, "certificate"):
-		return "add the proxy's CA certificate to Server.TLS, or set Server.NoTLS if the proxy has no certificate"
+		return "add the proxy's CA certificate to Server.TLS, and check that the proxy's certificate is for this host " +
+			"and has not expired; see docs/grpc.md#tls-and-access-keys"
 	}
 	return "check that the proxy is running, that Server.Endpoint is its gRPC port (8081 by default), " +
 		"and that the TLS settings match"

@@ -37,6 +37,9 @@ func (b *groupBroker) newClient(o ...kgo.Opt) (*kgo.Client, error) {
 			return nil, fmt.Errorf("hook %T cannot be shared by clients: pass Listener.Broker a client without the hook", h)
 		}
 	}
+	if err := checkSASL(b.client); err != nil {
+		return nil, err
+	}
 	return kgo.NewClient(slices.Concat(b.client.Opts(), o)...)
 }
 

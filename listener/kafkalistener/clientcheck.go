@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
 )
 
 // optionCheck finds the user's client options that would be ignored, or would lose or block records.
@@ -33,6 +34,7 @@ func (m *member) checkOptions(user []kgo.Opt) (fromEnd bool, _ error) {
 	}
 	defer client.Close()
 	c := &optionCheck{user: user, client: client}
+	c.errs = append(c.errs, checkSASL(client))
 	c.checkMember(m)
 	c.checkOffsets()
 	if m.transactionalID == "" {
@@ -42,6 +44,18 @@ func (m *member) checkOptions(user []kgo.Opt) (fromEnd bool, _ error) {
 		c.want("BlockRebalanceOnPoll", false, "a rebalance must be able to abort the transaction")
 	}
 	return client.OptValue(kgo.ConsumeStartOffset) == kgo.NewOffset().AtEnd(), errors.Join(c.errs...)
+}
+
+// checkSASL rejects a mechanism that the first of our temporary clients would close for all others.
+func checkSASL(client *kgo.Client) error {
+	mechanisms, _ := client.OptValue(kgo.SASL).([]sasl.Mechanism)
+	for _, m := range mechanisms {
+		if _, closes := m.(sasl.ClosingMechanism); closes {
+			return fmt.Errorf("the SASL mechanism %s is a sasl.ClosingMechanism, which several clients cannot share: "+
+				"use AsMechanism instead of AsMechanismWithClose, and close it yourself", m.Name())
+		}
+	}
+	return nil
 }
 
 func (c *optionCheck) checkMember(m *member) {

@@ -16,7 +16,7 @@ import (
 // error describes the fault and lists the deliveries. If the first run fails, TestCrashes stops.
 //
 // body must behave the same way in every run. The handlers of a batch run concurrently, so give their effects different
-// names.
+// names. A message for a transaction handler fails the test immediately, because its faults are not simulated.
 func TestCrashes(body func(*Run) error, faults ...Fault) error {
 	if len(faults) == 0 {
 		faults = []Fault{CrashBefore, CrashAfter, PanicBefore, PanicAfter, Rejected, ReplyLost, LeaseLost, DuplicateAfterAck}

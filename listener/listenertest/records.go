@@ -20,6 +20,9 @@ type faultyStore struct {
 	process *process
 }
 
+// SimulatesCrashes implements rmq.CrashStore.
+func (*faultyStore) SimulatesCrashes() {}
+
 // Unwrap lets the listener discover the store's optional interfaces. Step transactions get faults too.
 func (s *faultyStore) Unwrap() store.Store {
 	if transactor, ok := store.As[store.Transactor](s.Store); ok {

@@ -11,7 +11,9 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/settings"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
@@ -102,7 +104,10 @@ func (r *Run) finish(copies []*primitive.MessageExt) (a Response) {
 			return Response{Err: r.broken}
 		}
 		p := r.process
-		a = p.deliver(copies)
+		if a = p.deliver(copies); errors.Is(a.Err, rmq.ErrTxInCrashTest) {
+			r.fail(a.Err)
+			return a
+		}
 		switch a.Disposition {
 		case Acknowledged, DeadLettered:
 			return a
@@ -131,7 +136,11 @@ func (r *Run) restart() {
 	}
 	r.started++
 	r.process = newProcess(r, r.started)
-	if err := r.start(r.process.consumer, &faultyStore{r.Records, r.process}); err != nil {
+	err := r.start(r.process.consumer, &faultyStore{r.Records, r.process})
+	if errors.Is(err, dedup.ErrTxUnsupported) {
+		err = rmq.ErrTxInCrashTest
+	}
+	if err != nil {
 		r.fail(fmt.Errorf("start: %w", err))
 	}
 }

@@ -2,8 +2,12 @@ package listenertest_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
+	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +16,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/listenertest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -197,5 +203,26 @@ func TestATestWithoutFaultPointsFails(t *testing.T) {
 	err = listenertest.TestCrashes(func(r *listenertest.Run) error { r.Deliver(); return nil })
 	if !errors.As(err, &f) || f.Point != "no fault" {
 		t.Errorf("Deliver before Start: got %v", err)
+	}
+}
+
+func TestATransactionHandlerFailsTheTestImmediately(t *testing.T) {
+	var log strings.Builder
+	err := listenertest.TestCrashes(func(r *listenertest.Run) error {
+		r.Start(func(c *listenertest.Consumer, records store.Store) error {
+			o := listener.Options{Key: key.Body(), Logger: slog.New(slog.NewTextHandler(&log, nil))}
+			l, err := listener.NewDedupConcurrentListener("billing", records, o)
+			if err != nil {
+				return err
+			}
+			return c.Subscribe("orders", consumer.MessageSelector{},
+				l.Tx(func(context.Context, *sql.Tx, *primitive.MessageExt) error { return nil }))
+		})
+		r.Deliver(primitive.NewMessage("orders", []byte("A1")))
+		return nil
+	})
+	text := fmt.Sprint(err)
+	if !strings.Contains(text, "on a SQLite store instead") || strings.Contains(text, "delivery 2") || log.Len() > 0 {
+		t.Errorf("got %v and the log %q, want advice after one delivery, and no log", err, &log)
 	}
 }

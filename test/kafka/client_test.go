@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
@@ -62,6 +64,14 @@ func TestRunRejectsIneffectiveClientOptions(t *testing.T) {
 			})
 		})
 	}
+	synctest.Test(t, func(t *testing.T) {
+		for _, run := range []string{"listener", "transform"} {
+			err := newFakeFixture(t, 1).runBriefly(run, kgo.SASL(closingMechanism{plain.Auth{}.AsMechanism()}))
+			if err == nil || !strings.Contains(err.Error(), "mechanism PLAIN is a sasl.ClosingMechanism") {
+				t.Errorf("%s: got %v, want a rejection of the mechanism", run, err)
+			}
+		}
+	})
 	synctest.Test(t, func(t *testing.T) {
 		err := newFakeFixture(t, 1).runBriefly("listener", kgo.RequiredAcks(kgo.NoAck()))
 		if err == nil || !strings.Contains(err.Error(), "remove kgo.RequiredAcks") {
@@ -144,3 +154,7 @@ func TestAHookServesOneClientAtATime(t *testing.T) {
 		}
 	})
 }
+
+type closingMechanism struct{ sasl.Mechanism }
+
+func (closingMechanism) Close() {}

@@ -329,15 +329,15 @@ func TestDeadLettersOfARecreatedTopicAreToldApart(t *testing.T) {
 	}
 }
 
-func TestTheErrorHeaderIsNotMasked(t *testing.T) {
-	const text = "Duplicate entry 'ann@example.com' for key 'mail'"
+func TestTheErrorHeaderIsMasked(t *testing.T) {
+	const text, want = "Duplicate entry 'ann@example.com' for key 'mail'", "Duplicate entry # for key 'mail'"
 	onEach(t, 1, func(r *fixture) {
 		r.send("a")
 		r.start(kafkalistener.Options{}, func(context.Context, *kgo.Record) error {
 			return dedup.Permanent(errors.New(text))
 		})
-		if got := (kafkalistener.Record{Record: r.read(r.group+"-dead", 1)[0]}).GetProperty("dedup-error"); got != text {
-			r.Errorf("got the header %q, want %q", got, text)
+		if got := (kafkalistener.Record{Record: r.read(r.group+"-dead", 1)[0]}).GetProperty("dedup-error"); got != want {
+			r.Errorf("got the header %q, want %q", got, want)
 		}
 	})
 }

@@ -90,7 +90,7 @@ func (c *Checker) checkPart(ctx context.Context, topics []string) error {
 	saved, err := c.store.GetMetadata(ctx, groups)
 	if err != nil && store.ErrorClassOf(err) == store.NotRetryable {
 		return fmt.Errorf("cannot compare the key setting with the store's metadata; "+
-			"grant +hset +hgetall (Redis) or run Migrate (SQL): %w", err)
+			"fix the password, permission or table that the error names: %w", err)
 	}
 	var cached []store.Metadata
 	if err == nil && c.cache != nil {

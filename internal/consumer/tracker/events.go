@@ -141,6 +141,11 @@ func (t *Tracker) errorText(err error) string {
 	if t.options.Guard.NoErrorText || err == nil {
 		return ""
 	}
+	return MaskedText(err)
+}
+
+// MaskedText returns the text of a handler's error for the store or for a dead letter's header.
+func MaskedText(err error) string {
 	text := fmt.Sprint(err)
 	if p, ok := errors.AsType[*dedup.PanicError](err); ok {
 		switch p.Value.(type) {

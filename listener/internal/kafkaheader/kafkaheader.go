@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/errortext"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/tracker"
 )
 
 // These headers are appended to the record's own headers, which may have the same names. Topic is appended first.
@@ -67,12 +67,12 @@ func Write(add func(name, value string), topic, group, position string, retries 
 	add(Retries, strconv.Itoa(retries))
 }
 
-// ErrorText returns the value of the Error header. With classOnly, it has none of the error's own text.
+// ErrorText returns the masked value of the Error header. With classOnly, it has none of the error's own text.
 func ErrorText(cause error, classOnly bool) string {
 	if classOnly {
 		return dedup.ClassOf(cause)
 	}
-	return errortext.Of(cause)
+	return tracker.MaskedText(cause)
 }
 
 // ResentPosition returns the original position of a group's dead letter that was published to its topic again, or ""

@@ -2,6 +2,7 @@ package rmq
 
 import (
 	"context"
+	"errors"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 )
@@ -14,6 +15,14 @@ type Simulation struct {
 	Dead    bool                   // set by the orderly listener when a message is dead-lettered
 	Paused  bool                   // set by the concurrent listener when a message would wait for its paused topic
 }
+
+// CrashStore is implemented by the store that listenertest.TestCrashes gives to a listener.
+type CrashStore interface{ SimulatesCrashes() }
+
+// ErrTxInCrashTest is the result of a transaction handler on a [CrashStore].
+var ErrTxInCrashTest = errors.New("TestCrashes cannot run a transaction handler, because it commits with its record, " +
+	"so a crash cannot repeat it: deliver a message twice with a Consumer on a SQLite store instead, and move any " +
+	"effect outside the transaction to a plain handler with steps")
 
 type simulationKey struct{}
 
