@@ -6,8 +6,10 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
 // MessageRef identifies the message that an [Entry] represents; see admin.MessageRef.
@@ -134,11 +136,48 @@ func (a *Admin) DeadLetters(ctx context.Context, s Selection) (DeadLetters, erro
 	d.OtherGroups = slices.Compact(d.OtherGroups)
 	for _, list := range [][]Entry{d.Open, d.Retrying, d.Dismissed} {
 		slices.SortFunc(list, func(a, b Entry) int {
-			return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Message.Name, b.Message.Name))
+			// Since has only whole seconds, which would shuffle the messages of an ordered queue.
+			return cmp.Or(a.since.Compare(b.since), cmp.Compare(a.Message.Offset, b.Message.Offset),
+				cmp.Compare(a.Message.Name, b.Message.Name))
 		})
 	}
 	d.ReplayTogether = ordered && d.splitsOrder()
 	return d, nil
+}
+
+// ExportFacts is what an export must know about an open dead letter, in addition to its [Entry].
+type ExportFacts struct {
+	Fingerprint   store.Fingerprint
+	Shadow        bool // Its topic is in shadow mode, so its duplicates run too.
+	Steps         bool // Its key had saved steps when one of its messages became a dead letter.
+	StepsUnknown  bool // The consumer could not read the steps at that time.
+	OthersOmitted bool // Its key also has open dead letters that the list leaves out.
+}
+
+// ExportFacts returns a function that gives the facts of each entry in d.Open.
+func (a *Admin) ExportFacts(ctx context.Context, d DeadLetters) (func(Entry) ExportFacts, error) {
+	nodes, err := a.reader.processes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	shadow := shadowTopics(nodes)
+	omitted := map[store.Key]int{}
+	for _, l := range d.all.byID {
+		if l.State == status.Open {
+			omitted[l.Key.Bounded()]++
+		}
+	}
+	for _, e := range d.Open {
+		omitted[d.all.byID[e.Message.deadLetter].Key.Bounded()]--
+	}
+	return func(e Entry) ExportFacts {
+		l := d.all.byID[e.Message.deadLetter]
+		return ExportFacts{
+			Fingerprint: l.Fingerprint, Shadow: shadow[topicOf(e.Key)] || l.queued.Policy.Mode == dedup.Shadow,
+			Steps: d.all.byKey[l.Key.Bounded()].hadSteps, StepsUnknown: l.StepsUnknown,
+			OthersOmitted: l.Key.ID != "" && omitted[l.Key.Bounded()] > 0,
+		}
+	}, nil
 }
 
 // usesOtherClient reports whether the group is known to use package anylistener. No broker creates dead letters for

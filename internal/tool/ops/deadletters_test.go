@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	extractor "github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
@@ -523,4 +525,52 @@ func TestAReplayNoticesADismissalWhateverTheKeyLooksLike(t *testing.T) {
 			}))
 		}
 	}
+}
+
+func TestDeadLettersOfOneSecondAreListedInOrder(t *testing.T) {
+	for _, gap := range []time.Duration{0, time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newDeadLetterFixture(t)
+			var got, want []string
+			for i := range 16 {
+				time.Sleep(gap)
+				want = append(want, f.add(fmt.Sprint(i), inspect.Message{Dead: true}, &status.Failure{}).ID)
+			}
+			for _, e := range f.list().Open {
+				got = append(got, e.Message.ID)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("%v apart: got %v, want %v", gap, got, want)
+			}
+		})
+	}
+}
+
+func TestAnExportKnowsWhatAnEntryDoesNotShow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newDeadLetterFixture(t)
+		dead := inspect.Message{Dead: true}
+		f.add("earlier", dead, &status.Failure{})
+		time.Sleep(time.Hour)
+		f.add("earlier", dead, &status.Failure{})
+		f.add("plain", dead, &status.Failure{})
+		f.add("steps", dead, &status.Failure{Steps: true, Fingerprint: 7})
+		f.add("unknown", dead, &status.Failure{StepsUnknown: true})
+		f.add("shadow", inspect.Message{Dead: true, Policy: dedup.Policy{Mode: dedup.Shadow}}, &status.Failure{})
+		d, err := f.admin.DeadLetters(t.Context(), ops.Selection{Since: time.Now()})
+		f.check(err)
+		factsOf, err := f.admin.ExportFacts(t.Context(), d)
+		f.check(err)
+		got := map[string]ops.ExportFacts{}
+		for _, e := range d.Open {
+			got[e.Key.ID] = factsOf(e)
+		}
+		want := map[string]ops.ExportFacts{
+			"earlier": {OthersOmitted: true}, "plain": {}, "steps": {Steps: true, Fingerprint: 7},
+			"unknown": {StepsUnknown: true}, "shadow": {Shadow: true},
+		}
+		if !maps.Equal(got, want) {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	})
 }
