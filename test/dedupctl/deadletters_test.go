@@ -93,6 +93,34 @@ func TestEveryDeadLetterKindCanBeListedReplayedOrDismissed(t *testing.T) {
 	}, "key: keys", "key: 'json:no', fingerprint: 'json:sum', missing_key: dead_letter")
 }
 
+func TestAnExportAddsUpAndItsRowsCanBeReplayed(t *testing.T) {
+	t.Parallel()
+	onEveryBroker(t, func(t *testing.T, s fixture) {
+		ship := "cd '" + s.dir + "'; test -e fixed || exit 65; cat >>shipped"
+		call(t, nil, "consume", "-c", s.file, "--step", "pay=true", "--step", "ship="+ship).says(t, consuming)
+		for i, sum := range []string{"100", "100", "250"} { // The record refers to the last message.
+			s.produce(t, "K", "--body", `{"no":"7/12","sum":`+sum+`}`)
+			s.awaitDeadLetters(t, i+1)
+		}
+		const export = "ls --status dead --field sum -o csv --newer-than 2026-03-14"
+		o := s.withoutFile(t)
+		o.env = append(o.env, "TZ=CST-8") // Go takes this for UTC.
+		out := o.says(export, 0, `from 2026-03-14 00:00:00 UTC\+00:00 until now`,
+			`,key,sum\r\n'7/12,.*2 dead letters .*saved steps.*,100\r\n'7/12,.*an earlier row.*,250\r\nexit`)
+		o.says("ls --status dead -o csv", 0, `(\n'7/12,.*){3}`)
+		o.says("ls --status dead --field sum -o json", 0, `(?s)("business_key":"7/12".*){3}`)
+		file := s.write(t, "failed.csv", out[strings.Index(out, "\uFEFF"):])
+		o.says("replay -y --reason=r --from "+file, 2, "replay KEY --message-id ID")
+
+		s.write(t, "fixed", "")
+		row := regexp.MustCompile(`,([^,]+),no,.*,([^,]+),100\r`).FindStringSubmatch(out)
+		o.says("replay -y --reason=r "+row[2]+" --message-id "+row[1], 0, "1 of 1 done")
+		if got, want := s.read("shipped"), `{"no":"7/12","sum":100}`; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}, "key: keys", "key: 'json:no'")
+}
+
 func TestAMistypedKeyInTheFileCanBeCorrected(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ ordered, late bool }{

@@ -163,7 +163,9 @@ func (o *changeCommand) selectFromFile(
 	}
 	entries, anyLost, err := readAudited(textfile.NewReader(input), o.EffectsLost)
 	if err != nil {
-		return nil, nil, cli.UsageError("--from must be the JSON output of an audit: " + err.Error())
+		return nil, nil, cli.UsageError("--from must be the JSON output of an audit: " + err.Error() +
+			"\nTo replay a CSV export, run replay KEY --message-id ID with the key and message_id of each row. " +
+			"The key alone can send another row's message.")
 	}
 	ofOtherConsumer := func(e ops.Entry) bool { return e.Key.ID != "" && !op.session.Consumes(e.Key) }
 	if slices.ContainsFunc(entries, ofOtherConsumer) {

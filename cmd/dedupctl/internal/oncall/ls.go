@@ -41,7 +41,8 @@ func NewLsCommand(t *cli.Tool) *cobra.Command {
 		run: run, keys: &ks, onlyIDs: true, readOnly: true, csv: true,
 	})
 	c.Long = c.Short + ".\nDead entries are the open dead letters, as in the stuck command: one line per message,\n" +
-		"dated by its last death. Those that were replayed, dismissed or marked as done are not listed."
+		"dated by its last death. Those that were replayed, dismissed or marked as done are not listed.\n" +
+		"In CSV, duplicates with equal --field values share a row."
 	c.Flags().StringArrayVar(&paths, "field", nil,
 		"add the value at `PATH` in each dead letter's JSON body, such as order.amount;\n"+
 			"requires --status dead, and can be repeated")
@@ -55,15 +56,20 @@ func listKeys(ctx context.Context, op *operator, selection ops.Selection, fields
 	if err != nil {
 		return err
 	}
+	var factsOf func(ops.Entry) ops.ExportFacts
+	if op.format == "csv" {
+		if factsOf, err = a.ExportFacts(ctx, dead); err != nil {
+			return err
+		}
+		describeExport(op, selection)
+	}
 	buffer := bufio.NewWriter(cli.Unescaped(op.Stdout)) // It may split a character, so it comes after the safeWriter.
 	w := rowWriter{out: buffer, format: op.format, paths: fields.paths}
 	watched := cli.IsTerminal(cli.Unescaped(op.Stdout))
-	defer func() { err = cmp.Or(buffer.Flush(), err) }()
+	var merged deadLetterRows // They come last, and are printed even if other keys cannot be listed.
+	defer func() { err = cmp.Or(merged.write(w), buffer.Flush(), err) }()
 	if err := w.header(); err != nil {
 		return err
-	}
-	if op.format == "csv" && selection.Status == ops.Dead {
-		op.Note(errors.New("the list leaves out dead letters that were replayed, dismissed or marked as done"))
 	}
 	empty := true
 	var unseen error
@@ -73,7 +79,11 @@ func listKeys(ctx context.Context, op *operator, selection ops.Selection, fields
 			break
 		}
 		empty = false
-		if err == nil {
+		switch {
+		case err != nil:
+		case op.format == "csv" && e.Status == ops.Dead && e.Message != nil:
+			merged.add(e, fields.next(e), factsOf(e))
+		default:
 			err = w.row(e, fields.next(e))
 		}
 		if err == nil && watched {
@@ -100,6 +110,18 @@ func listKeys(ctx context.Context, op *operator, selection ops.Selection, fields
 		op.Warn(dead.Unseen) // All keys with a record are listed, but some may be dead letters.
 	}
 	return verdict("", unseen)
+}
+
+// describeExport says what a CSV file covers. The period has its offset, because Go silently takes a TZ such as CST-8
+// for UTC.
+func describeExport(op *operator, s ops.Selection) {
+	if !s.Since.IsZero() || !s.Before.IsZero() {
+		op.Note(fmt.Errorf("the list covers the period from %s until %s",
+			cmp.Or(csvTime(s.Since), "the beginning"), cmp.Or(csvTime(s.Before), "now")))
+	}
+	if s.Status == ops.Dead {
+		op.Note(errors.New("the list leaves out dead letters that were replayed, dismissed or marked as done"))
+	}
 }
 
 // deadLettersToList reads the dead letters, unless they cannot affect the selection.

@@ -82,7 +82,7 @@ func (f *listedFields) report(op *operator) error {
 	if f.unread == 0 {
 		return nil
 	}
-	return fmt.Errorf("%d of %d rows have a field that could not be read; in the first, %s",
+	return fmt.Errorf("%d of %d dead letters have a field that could not be read; in the first, %s",
 		f.unread, f.rows, whyUnread(f.why))
 }
 

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/printable"
@@ -48,7 +49,7 @@ func (w rowWriter) row(e ops.Entry, values []ops.FieldValue) error {
 	case "json":
 		return w.jsonRow(e, values)
 	case "csv":
-		return w.csvRow(e, values)
+		return w.csvRow(e, values, messageNote(e))
 	}
 	last := cmp.Or(e.Error, "-")
 	if e.Message != nil {
@@ -96,24 +97,18 @@ func (w rowWriter) jsonRow(e ops.Entry, values []ops.FieldValue) error {
 	return cli.WriteJSON(w.out, json.RawMessage(slices.Concat(first[:len(first)-1], []byte(","), second[1:])))
 }
 
-func (w rowWriter) csvRow(e ops.Entry, values []ops.FieldValue) error {
-	var since, messageID, conflict, note string
-	if !e.Since.IsZero() { // With today's offset, a time before a change to daylight saving time could show another date.
-		since = e.Since.Local().Format("2006-01-02 15:04:05 UTC-07:00")
-	}
+func (w rowWriter) csvRow(e ops.Entry, values []ops.FieldValue, note string) error {
+	var messageID, conflict string
 	if m := e.Message; m != nil {
 		messageID = m.ID
 		conflict = "no"
 		if e.IsConflict() {
 			conflict = "yes"
 		}
-		if m.Note != nil {
-			note = m.Note.Error()
-		}
 	}
 	cells := []string{
-		e.Key.ID, e.Key.Topic, e.Tag(), string(e.Status), since, messageID, conflict, e.Error, e.ErrorText, note,
-		e.Key.String(),
+		keyCell(e.Key.ID), e.Key.Topic, e.Tag(), string(e.Status), csvTime(e.Since), messageID, conflict, e.Error,
+		e.ErrorText, note, e.Key.String(),
 	}
 	for _, v := range values {
 		cells = append(cells, fieldText(v))
@@ -128,6 +123,22 @@ func (w rowWriter) writeCSV(cells []string) error {
 	out := csv.NewWriter(w.out)
 	out.UseCRLF = true
 	return out.WriteAll([][]string{cells})
+}
+
+// csvTime formats t with its own offset, or returns "" for the zero time. With today's offset, a time before a change
+// to daylight saving time could show another date.
+func csvTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.Local().Format("2006-01-02 15:04:05 UTC-07:00")
+}
+
+func messageNote(e ops.Entry) string {
+	if e.Message == nil || e.Message.Note == nil {
+		return ""
+	}
+	return e.Message.Note.Error()
 }
 
 // fieldText returns a value, or the reason for its gap.
@@ -146,21 +157,31 @@ const formulaSign = `[=+\-@＝＋－＠]`
 var (
 	number       = regexp.MustCompile(`^-?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?$`)
 	leadingZero  = regexp.MustCompile(`^-?0\d`)
-	longNumber   = regexp.MustCompile(`^(?:\D*\d){16}`) // Excel keeps 15 digits.
+	longInteger  = regexp.MustCompile(`^-?\d{16,}\.?$`) // Excel keeps 15 digits. It may round a fraction.
 	hexadecimal  = regexp.MustCompile(`^\d+[eE]\d+$`)   // Programs write an exponent with a sign or after a point.
 	formulaStart = regexp.MustCompile(`^` + formulaSign)
 	// In many countries, Excel starts a new cell after each semicolon.
 	innerFormula = regexp.MustCompile(`;([\s"]*` + formulaSign + `)`)
+	// Excel shows 12 digits as 2.02701E+11, and takes joined digits for a date, a time or a fraction.
+	numericKey = regexp.MustCompile(`^-?(?:\d{12,}|\d+(?:[-/:.]\d+)+)$`)
 )
 
-// spreadsheetCell escapes invisible characters, and puts an apostrophe before a formula, and before a number whose
+// keyCell puts an apostrophe before a business key that a spreadsheet would show differently.
+func keyCell(id string) string {
+	if numericKey.MatchString(strings.TrimSpace(id)) {
+		return "'" + id
+	}
+	return id
+}
+
+// spreadsheetCell escapes invisible characters, and puts an apostrophe before a formula, and before an ID whose
 // digits a spreadsheet would lose. A text such as 3/4 can still become a date.
 func spreadsheetCell(text string) string {
 	text = innerFormula.ReplaceAllString(printable.Line(text), ";'$1")
 	trimmed := strings.TrimSpace(text)
 	isUnsafe := formulaStart.MatchString(trimmed)
 	if number.MatchString(trimmed) {
-		isUnsafe = leadingZero.MatchString(trimmed) || longNumber.MatchString(trimmed) || hexadecimal.MatchString(trimmed)
+		isUnsafe = leadingZero.MatchString(trimmed) || longInteger.MatchString(trimmed) || hexadecimal.MatchString(trimmed)
 	}
 	if isUnsafe {
 		return "'" + text
