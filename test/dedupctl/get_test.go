@@ -106,6 +106,7 @@ func TestAPastedIDIsNotMistakenForAnOrderThatNeverRan(t *testing.T) {
 			t.Errorf("%s %q: got %q and %q, want the character %s", row.command, row.id, stdout, stderr, row.character)
 		}
 	}
+	s.says(t, 2, "get 'A1", "starts with an apostrophe")
 	s.awaitKeys(t, "--status done", 2)
 }
 

@@ -148,8 +148,8 @@ func (g *getCommand) showWithoutRecord(
 		return g.showMessageID(ctx, op, a, list)
 	}
 	if len(list.found) == 0 && !noted && doubt == nil && g.related.Count == 0 && checkPadding(g.keys.ID) != nil {
-		return cli.UsageError("no record has the ID with its space or invisible character: unless that is part of the key, " +
-			"try again without it")
+		return cli.UsageError("no record has the ID with its apostrophe, space or invisible character: unless that is " +
+			"part of the key, try again without it")
 	}
 	check := a.CheckID
 	if op.meaning.IsKey() {
@@ -290,7 +290,7 @@ func describe(w io.Writer, e ops.Entry) {
 	line(e.Status == ops.Absent, "status", "no record")
 	line(e.Status != ops.Absent && e.Since.IsZero(), "status", "%s", statusSince(e))
 	line(!e.Since.IsZero(), "status", "%s (%v)", statusSince(e), rounded(e.Age))
-	line(r.Attempt > 0, "attempts", "%d", r.Attempt)
+	line(r.Attempt > 0, "attempts", "at most %d", r.Attempt)
 	line(e.Owner != "", "owner", "%s", owner(e))
 	line(e.InTransaction(), "transaction", "open, according to its consumer; the record appears when it commits")
 	line(e.ReplayState() != nil, "replay", "sent at %s, %s", localtime.Format(e.ReplaySent()), e.ReplayState())

@@ -81,9 +81,14 @@ func checkUnmatchedID(ctx context.Context, a *ops.Admin, s ops.Selection) (reaso
 	return mismatch.Reason, nil
 }
 
-// checkPadding returns a warning for an ID that starts or ends with a space or an invisible character. The ID is never
-// trimmed, because a real key can have such characters, and the trimmed ID would then be a different order.
+// checkPadding returns a warning for an ID that starts or ends with a space or an invisible character, or starts with
+// an apostrophe. The ID is never trimmed, because a real key can have such characters, and the trimmed ID would then be
+// a different order.
 func checkPadding(id string) error {
+	if strings.HasPrefix(id, "'") {
+		return errors.New("the ID starts with an apostrophe, which the CSV export adds; remove it, unless it is " +
+			"part of the key")
+	}
 	before, after, _ := strings.Cut(id, printable.Trim(id))
 	if before+after == "" {
 		return nil
