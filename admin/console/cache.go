@@ -16,7 +16,9 @@ type cache[T any] struct {
 	lock   chan struct{} // a lock for the fields below; a channel, so that waiting can be canceled
 	value  T
 	err    error
+	ended  time.Time
 	until  time.Time
+	took   time.Duration // how long the last successful query took
 	waited time.Duration // how long load waited for another cache, which costs the store nothing; set by load
 }
 
@@ -27,7 +29,8 @@ type reading[T any] struct {
 }
 
 // cacheFactor determines how long a query's result is cached: ten times as long as the query took. The page then keeps
-// the store busy for at most a tenth of the time, unless maxAge ends the caching sooner.
+// the store busy for at most a tenth of the time, unless maxAge ends the caching sooner. The shorter of the last two
+// queries counts, because a single slow one may only have waited for a frozen server.
 const cacheFactor = 10
 
 // maxAge is the default limit of the caching. A query that has waited for a frozen server was slow without being
@@ -40,26 +43,42 @@ func newCache[T any](load func(context.Context) (T, error)) *cache[T] {
 
 func (c *cache[T]) expire() { c.stale.Store(true) }
 
+// get returns the cached result, or else runs the query. A failure is shared only with the callers that waited for it.
 func (c *cache[T]) get(ctx context.Context) (none T, _ error) {
+	arrived := time.Now()
+	if ctx.Err() != nil {
+		return none, context.Cause(ctx)
+	}
 	select {
 	case c.lock <- struct{}{}:
 		defer func() { <-c.lock }()
 	case <-ctx.Done():
-		return none, ctx.Err()
+		return none, context.Cause(ctx)
 	}
-	start := time.Now()
 	stale := c.stale.Swap(false)
-	if stale || c.err != nil || start.After(c.until) {
-		value, err := c.load(ctx)
-		if err == nil {
-			c.latest.Store(&reading[T]{value, time.Now()})
-		}
-		c.value = value
-		c.err = err
-		took := time.Since(start) - c.waited
-		c.until = time.Now().Add(min(max(refresh/2, cacheFactor*took), c.maxAge))
+	failedEarlier := c.err != nil && !arrived.Before(c.ended)
+	if stale || failedEarlier || time.Now().After(c.until) {
+		c.reload(ctx)
 	}
 	return c.value, c.err
+}
+
+func (c *cache[T]) reload(ctx context.Context) {
+	start := time.Now()
+	value, err := c.load(ctx)
+	c.value = value
+	c.err = withCause(ctx, err)
+	c.ended = time.Now()
+	c.until = c.ended.Add(refresh / 2)
+	switch {
+	case err == nil:
+		c.latest.Store(&reading[T]{value, c.ended})
+		took := c.ended.Sub(start) - c.waited
+		c.until = c.ended.Add(min(max(refresh/2, cacheFactor*min(took, c.took)), c.maxAge))
+		c.took = took
+	case ctx.Err() != nil: // This caller has given up, but the query may succeed for the next one.
+		c.expire()
+	}
 }
 
 // readAt returns when the last good value was read, or the zero time.
@@ -86,6 +105,8 @@ func (c *cache[T]) getOrLatest(ctx context.Context) (*reading[T], error) {
 	select {
 	case err := <-ended:
 		return c.latest.Load(), err
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
 	case <-time.After(patience):
 		return c.latest.Load(), nil
 	}

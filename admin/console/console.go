@@ -82,11 +82,12 @@ func newConsole(a *ops.Admin, o Options) http.Handler {
 		survey:   newCache(func(ctx context.Context) (ops.Survey, error) { return a.Survey(ctx, "", 0) }),
 		lag:      newCache(func(ctx context.Context) ([]ops.Lag, error) { return a.Lag(ctx, settings.StalledAfter) }),
 		silent:   newCache(func(ctx context.Context) ([]string, error) { return a.Silent(ctx, settings.StalledAfter) }),
-		readOnly: newCache(a.ReadOnly),
 		blocked: newCache(func(ctx context.Context) (ops.Blocked, error) {
 			return a.Blocked(ctx, "", settings.BlockedAfter)
 		}),
 	}
+	c.readOnly = newCache(c.readReadOnly)
+	c.readOnly.maxAge = refresh / 2
 	c.letters = newCache(c.readDeadLetters)
 	c.pauses = newCache(c.readPauses)
 	for _, l := range []language{english, chinese} {
@@ -181,6 +182,7 @@ type view struct {
 	Application string
 	Who         string // "" if the visitor is not authorized to make changes
 	ReadOnly    error  // why changes are disabled; the page's data may then be wrong too
+	StoreErr    error  // why the store did not respond when the request arrived
 	Form        url.Values
 	Err         error
 
@@ -213,11 +215,6 @@ func (c *console) view(r *http.Request) *view {
 		v.Who = c.options.Authorize(r)
 	}
 	return v
-}
-
-// readRejection notes in v why changes are turned off, if they are. A deploy can change that at any time.
-func (c *console) readRejection(ctx context.Context, v *view) {
-	v.ReadOnly, _ = c.readOnly.get(ctx) // The page's own query shows a store that is down.
 }
 
 // rejection returns why the visitor may not make changes, or nil if they may.
@@ -266,7 +263,9 @@ func (c *console) page(name string, fill func(*view) error) http.Handler {
 func (c *console) respond(w http.ResponseWriter, r *http.Request, name string, fill func(*view) error) *view {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	v := c.view(r)
-	c.readRejection(r.Context(), v)
+	if name != "error" { // The caller has waited for the store already.
+		defer c.watchStore(v)()
+	}
 	status := http.StatusOK
 	if err := fill(v); err != nil {
 		v.Err = err
@@ -322,8 +321,8 @@ func (c *console) inTurn(ctx context.Context, query func(context.Context) error)
 	select {
 	case c.slots <- struct{}{}:
 		defer func() { <-c.slots }()
-		return query(ctx)
+		return withCause(ctx, query(ctx))
 	case <-ctx.Done():
-		return ctx.Err()
+		return context.Cause(ctx)
 	}
 }

@@ -55,6 +55,8 @@ type site struct {
 	down    atomic.Bool                                            // Metadata cannot be read, which fails every page.
 	scan    func(context.Context, store.Query) (store.Page, error) // if set, it is called instead of the store
 
+	frozenUntil atomic.Int64 // Reads of metadata wait until this time, in Unix nanoseconds.
+
 	afterPut func() // if set, it is called after metadata is written
 }
 
@@ -100,6 +102,9 @@ var errStoreDown = &store.Error{Driver: "memstore", Op: "get", Class: store.NotA
 func (s *site) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
 	if s.down.Load() {
 		return nil, errStoreDown
+	}
+	if left := time.Until(time.Unix(0, s.frozenUntil.Load())); left > 0 && !sleep.For(ctx, left) {
+		return nil, &store.Error{Driver: "memstore", Op: "get", Class: store.NotApplied, Err: ctx.Err()}
 	}
 	if strings.HasPrefix(groups[0], "inventory day") {
 		s.scans.Add(1)
@@ -155,7 +160,8 @@ func (s *site) addSteps(t *testing.T, k store.Key, name, result string) {
 	}
 }
 
-// ask sends a request. Like a browser, it follows a redirect, and reloads a page that refreshes itself.
+// ask sends a request. Like a browser, it follows a redirect, and reloads a page that refreshes itself,
+// until that page reports an outage.
 func (s *site) ask(ctx context.Context, method, path, form string, header ...string) (int, string) {
 	r := httptest.NewRequestWithContext(ctx, method, path, strings.NewReader(form))
 	w := httptest.NewRecorder()
@@ -169,7 +175,7 @@ func (s *site) ask(ctx context.Context, method, path, form string, header ...str
 	if path, query, redirected := strings.Cut(w.Header().Get("Location"), "?"); redirected {
 		return s.ask(ctx, "GET", "/"+path, query)
 	}
-	if strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
+	if page := w.Body.String(); strings.Contains(page, `http-equiv="refresh"`) && !strings.Contains(page, `id="waiting"`) {
 		time.Sleep(10 * time.Millisecond)
 		return s.ask(ctx, method, path, form)
 	}

@@ -143,7 +143,9 @@ func (c *console) start(
 		return err
 	}
 	v := c.view(r)
-	c.readRejection(r.Context(), v)
+	if v.ReadOnly, v.StoreErr = c.probe(ctx); v.StoreErr != nil {
+		return v.StoreErr
+	}
 	if err := rejection(v); err != nil {
 		return err
 	}

@@ -70,8 +70,10 @@ func (c *console) events(w http.ResponseWriter, r *http.Request) {
 		streams.Go(func() {
 			for {
 				v.checker = nil
-				c.readRejection(ctx, v)
-				if !send(next(ctx, v)) || !sleep.For(ctx, refresh) {
+				stop := c.watchStore(v)
+				u := next(v.request.Context(), v)
+				stop()
+				if !send(u) || !sleep.For(ctx, refresh) {
 					return
 				}
 			}

@@ -7,10 +7,12 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
@@ -32,6 +34,93 @@ func TestNewDeadLettersAppearSoonAfterTheBrokerIsBack(t *testing.T) {
 			t.Errorf("want the new dead letter in\n%s", page)
 		}
 	})
+}
+
+func TestOnlyAStoreThatIsAlwaysSlowToScanIsSpared(t *testing.T) {
+	for name, c := range map[string]struct {
+		slowScans int
+		wantFresh bool
+	}{"one freeze": {1, true}, "always slow": {100, false}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newEmptySite(ops.Options{})
+			s.ask(t.Context(), "GET", "/keys", "status=done")
+			s.scan = func(ctx context.Context, q store.Query) (store.Page, error) {
+				if c.slowScans--; c.slowScans >= 0 {
+					time.Sleep(15 * time.Second)
+				}
+				return s.Store.Scan(ctx, q)
+			}
+			for range 2 {
+				time.Sleep(2 * time.Second)
+				s.ask(t.Context(), "GET", "/keys", "status=done")
+			}
+			s.add(t, store.StatusDone, order("A1"))
+			time.Sleep(12 * time.Second)
+			if _, page := s.ask(t.Context(), "GET", "/keys", "status=done"); strings.Contains(page, "A1") != c.wantFresh {
+				t.Errorf("%s: want the new key: %v, got\n%s", name, c.wantFresh, page)
+			}
+		})
+	}
+}
+
+func TestWaitingVisitorsShareAFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newEmptySite(ops.Options{})
+		s.scan = func(ctx context.Context, _ store.Query) (store.Page, error) {
+			sleep.For(ctx, 4*time.Second)
+			return store.Page{}, errStoreDown
+		}
+		impatient, leave := context.WithTimeout(t.Context(), time.Second)
+		defer leave()
+		go s.ask(impatient, "GET", "/keys", "status=done")
+		synctest.Wait()
+		start := time.Now()
+		var visitors sync.WaitGroup
+		for range 5 {
+			visitors.Go(func() {
+				_, page := s.ask(t.Context(), "GET", "/keys", "status=done")
+				if got := time.Since(start); got != 5*time.Second || !strings.Contains(page, "connection refused") {
+					t.Errorf("got a page after %v, want the failure of one whole scan after 5s in\n%s", got, page)
+				}
+			})
+		}
+		visitors.Wait()
+	})
+}
+
+func TestEveryPageReportsAFrozenStoreWithinTenSeconds(t *testing.T) {
+	for _, request := range []string{
+		"GET /?", "GET /keys?", "GET /letters?", "GET /find?q=A1", "GET /pause?topic=orders", "GET /events?",
+		"GET /events?page=keys", "POST /pause?topic=orders&reason=outage&job=a",
+	} {
+		for _, delay := range []time.Duration{1500 * time.Millisecond, 4 * time.Second, 22 * time.Second} {
+			synctest.Test(t, func(t *testing.T) {
+				s := newEmptySite(ops.Options{})
+				s.addConsumer(t, "billing", "a/1", "keys")
+				go s.ask(t.Context(), "GET", "/events", "")
+				synctest.Wait()
+				s.frozenUntil.Store(time.Now().Add(time.Minute).UnixNano())
+				defer time.Sleep(2 * time.Minute) // Background queries must end before the test does.
+				time.Sleep(delay)
+				method, address, _ := strings.Cut(request, " ")
+				path, form, _ := strings.Cut(address, "?")
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				if path == "/events" {
+					time.AfterFunc(10*time.Second, cancel)
+				}
+				start := time.Now()
+				_, page := s.ask(ctx, method, path, form)
+				isLate := path != "/events" && time.Since(start) > 10*time.Second
+				if isLate || !strings.Contains(page, "The store is not responding") {
+					t.Errorf("%s, %v into the freeze: got after %v\n%.2000s", request, delay, time.Since(start), page)
+				}
+				if strings.Contains(page, "in progress") && strings.Contains(page, "changed nothing") {
+					t.Errorf("%s: a running change is said to have changed nothing in\n%s", request, page)
+				}
+			})
+		}
+	}
 }
 
 func TestAReloadRightAfterConfirmingShowsTheRunningChange(t *testing.T) {
