@@ -16,7 +16,7 @@ func TestTheClaimThatMakesADeadLetterIsNotShownAsAnAttempt(t *testing.T) {
 	s.produce(t, "permanent")
 	shows(t, v.overview, `Open dead letters: 2\.`)
 	for _, id := range []string{"exhausted", "permanent"} {
-		shows(t, func() string { return v.text(http.Get(v.site + "find?q=" + id)) }, `<dt>attempts<dd>1\n`)
+		shows(t, func() string { return v.text(http.Get(v.site + "find?q=" + id)) }, `<dt>attempts<dd>at most 1\n`)
 		s.awaitOutput(t, "get "+id, `attempts: +at most 1\n`)
 	}
 	if got := sortedLines(s.read("ran")); len(got) != 2 {
