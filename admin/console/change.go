@@ -156,18 +156,22 @@ func (c *console) change(ctx context.Context, j *job) error {
 		seen[string(digest)] = true
 	}
 	matching := len(entries)
-	entries = slices.DeleteFunc(entries, func(e ops.Entry) bool { return !seen[digestOf(e)] })
+	marksGroup := j.wanted.Action == ops.MarkDone && !namesKeys(j.form)
+	entries = slices.DeleteFunc(entries, func(e ops.Entry) bool {
+		onlyNamed := marksGroup && e.Status == ops.Retrying // It is not changed, so it needs no confirmation.
+		return !onlyNamed && !seen[digestOf(e)]
+	})
 	// Named keys change together or not at all, because Force repeats done keys if no other key is left in a replay.
 	if len(entries) == 0 || (namesKeys(j.form) && len(entries) != max(matching, len(seen))) {
 		return catalog.Stale
 	}
 	j.update(func(o *outcome) {
 		o.Count = len(entries)
-		o.Outdated = len(seen) - len(entries)
+		o.Outdated = max(len(seen)-len(entries), 0)
 		o.Unconfirmed = matching - len(entries)
 	})
 	count := func(r ops.Result) { j.update(func(o *outcome) { o.add(r) }) }
-	if j.wanted.Action == ops.MarkDone && !namesKeys(j.form) {
+	if marksGroup {
 		err = c.admin.MarkDeadLettersDone(ctx, j.wanted, letters, entries, count)
 	} else {
 		err = c.admin.Apply(ctx, j.wanted, entries, count)

@@ -65,9 +65,10 @@ func (c *console) chosenDeadLetters(ctx context.Context, form url.Values) ([]ops
 	names := form["message"]
 	d, err := c.admin.DeadLetters(ctx, ops.Selection{Error: untranslatedClass(form.Get("error"))})
 	all := len(names) == 0 || slices.Contains(names, "all")
-	replays := ops.Action(form.Get("action")) == ops.Replay
+	action := ops.Action(form.Get("action"))
+	withRetrying := action == ops.Replay || action == ops.MarkDone // MarkDone skips them, and its result names them.
 	chosen := slices.DeleteFunc(d.All(), func(e ops.Entry) bool {
-		partOfAll := all && (e.Status == ops.Dead || replays)
+		partOfAll := all && (e.Status == ops.Dead || withRetrying)
 		return !partOfAll && !slices.Contains(names, e.Message.Name)
 	})
 	return chosen, d, err

@@ -125,7 +125,7 @@ func TestTheMessageOfABlockedQueueBecomesADeadLetter(t *testing.T) {
 		"no consumer responds":     {"POST", whole, nil, "", 200, "remains valid for an hour", true},
 		"no response, in Chinese":  {"POST", whole + "&lang=zh", nil, "", 200, "处理函数执行失败：请查看", true},
 		"a link only asks":         {"GET", whole, nil, "", 200, "waits for it to return.</p>", false},
-		"no reason":                {"POST", unblock, nil, "", 400, "a reason is required", false},
+		"no reason":                {"POST", unblock, nil, "", 400, "Enter a reason", false},
 		"another site":             {"POST", whole, []string{"Sec-Fetch-Site", "cross-site"}, "", 403, "another site", false},
 		"another message is first": {"POST", strings.Replace(whole, "@7", "@6", 1), nil, "", 409, "no longer", false},
 	} {

@@ -6,7 +6,11 @@ var (
 		en: "the action must be forget, release, mark-done, replay or dismiss",
 		zh: "操作只能是 forget、release、mark-done、replay 或 dismiss",
 	}
-	NoReason          = &Code{en: "a reason is required for the change log", zh: "请填写操作原因，它会写入变更日志"}
+	NoReason = &Code{
+		en: "a reason is required for the change log",
+		ui: "Enter a reason. It is written to the change log.",
+		zh: "请填写操作原因，它会写入变更日志",
+	}
 	PlaceholderReason = &Code{
 		en: "WHY is a placeholder: replace it with your reason, such as 'the bank is back' or a ticket number",
 		zh: "WHY 只是占位符，请填写真实的操作原因，例如“银行已恢复”或工单号",
@@ -78,6 +82,10 @@ var (
 	NotDead = &Code{
 		en: "it was skipped, because another message with its key may be retrying or dead: look up the key",
 		zh: "已跳过：同一幂等键可能还有别的消息正在重试或已成为死信，请查询这个幂等键",
+	}
+	ReplayRetrying = &Code{
+		en: "it was skipped, because it is retrying after a replay and can still run: look up the key",
+		zh: "已跳过：这条消息已被重放，正在重试，仍有可能执行，请查询这个幂等键",
 	}
 	NotMarkable = &Code{
 		en: "it was skipped, because it is a conflict or has no readable key: dismiss it instead",

@@ -26,7 +26,8 @@ type failedMessages struct {
 
 // MarkDeadLettersDone is [Admin.Apply] with MarkDone for the keys of some dead letters in from. It marks only keys that
 // are dead or have no record, and that have no other open message, even with Force: a done key would stop or close
-// that message too. It calls onResult for each dead letter. It does not support a dry run.
+// that message too. It skips those that are retrying after a replay. It calls onResult for each dead letter, and does
+// not support a dry run.
 func (a *Admin) MarkDeadLettersDone(
 	ctx context.Context, c Change, from DeadLetters, letters []Entry, onResult func(Result),
 ) error {
@@ -34,6 +35,9 @@ func (a *Admin) MarkDeadLettersDone(
 	var keys []store.Key
 	c.selectedDead = map[status.FailureID]bool{}
 	for _, l := range letters {
+		if l.Status == Retrying { // It must keep the other dead letters of its key open too.
+			continue
+		}
 		c.selectedDead[l.Message.deadLetter] = true
 		c.selectedDead[from.all.byID[l.Message.deadLetter].earlierID] = true
 	}
@@ -44,6 +48,10 @@ func (a *Admin) MarkDeadLettersDone(
 		}
 	}
 	for _, l := range letters {
+		if l.Status == Retrying {
+			onResult(Result{Entry: l, Err: catalog.ReplayRetrying})
+			continue
+		}
 		if !a.reader.canRead(l.Key) || from.all.byID[l.Message.deadLetter].Conflict || l.IsConflict() {
 			onResult(Result{Entry: l, Err: catalog.NotMarkable})
 			continue
