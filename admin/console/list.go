@@ -269,14 +269,28 @@ func (c *console) fillList(ctx context.Context, v *view) (err error) {
 	return nil
 }
 
-// ListOffers returns the actions that the visitor may apply to at least one of the listed keys.
-func (v *view) ListOffers() (o offers) {
-	for _, s := range byUrgency {
-		for _, action := range v.BulkActions(s) {
-			if v.List.Counts[s] > 0 && !slices.Contains(o.Actions, action) {
+// RowActions returns the actions that the visitor may apply to a listed key during these pauses.
+func (v *view) RowActions(e ops.Entry, pauses ops.Pauses) []ops.Action {
+	isPaused := pauses.Holding(e.Key) != nil
+	return slices.DeleteFunc(v.BulkActions(e.Status), func(a ops.Action) bool { return isPaused && a == ops.Replay })
+}
+
+// ListOffers returns the actions that the visitor may apply to at least one key on the page during these pauses.
+func (v *view) ListOffers(pauses ops.Pauses) (o offers) {
+	var pause catalog.Text
+	for _, e := range v.Entries {
+		if slices.Contains(v.BulkActions(e.Status), ops.Replay) {
+			pause = cmp.Or(pause, pauses.Holding(e.Key))
+		}
+		for _, action := range v.RowActions(e, pauses) {
+			if !slices.Contains(o.Actions, action) {
 				o.Actions = append(o.Actions, action)
 			}
 		}
+	}
+	slices.SortFunc(o.Actions, func(a, b ops.Action) int { return cmp.Compare(b, a) }) // Replay comes before MarkDone.
+	if pause != nil && !slices.Contains(o.Actions, ops.Replay) {
+		o.WhyNoReplay = catalog.ResumeFirst.With(pause)
 	}
 	return o
 }

@@ -130,7 +130,7 @@ func (tr *traces) judge(it *auditItem, k *keyTrace) (verdict, reason string) {
 		return auditCannotTell, "its record is corrupt"
 	case k.changed:
 		return auditCannotTell, "an operator changed its record"
-	case (e.Status == Retrying || m.lastFailed != 0) && tr.pauses.holding(it.key) != nil:
+	case (e.Status == Retrying || m.lastFailed != 0) && tr.pauses.Holding(it.key) != nil:
 		return auditRetrying, "" // The broker hides a delayed retry, and a pause delays it again and again.
 	case e.Status == Retrying, m.lastFailed != 0:
 		return auditCannotTell, "it was delivered, but neither a result nor a pending retry was found"

@@ -186,7 +186,7 @@ func (a *Admin) whyStillBlocked(ctx context.Context, asked BlockedQueue) error {
 	all := b.All()
 	i := slices.IndexFunc(all, func(q BlockedQueue) bool { return q.request.Name == asked.request.Name })
 	if i < 0 { // Consumers do not report the queues of a paused topic.
-		pause := a.knownPauses(ctx).holding(store.Key{Application: asked.Application, Topic: asked.Topic})
+		pause := a.knownPauses(ctx).Holding(store.Key{Application: asked.Application, Topic: asked.Topic})
 		return cmp.Or[error](pause, catalog.NoLongerReported)
 	}
 	switch q := all[i]; q.Why {

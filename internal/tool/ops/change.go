@@ -193,7 +193,7 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 		r.Warning = cmp.Or(r.Warning, warningFor(r.Err))
 		r.Err = withSendTime(r.Err, r.SentBefore)
 		if errors.Is(r.Err, catalog.NotRun) { // The topic may have been paused since the message was sent.
-			r.Err = catalog.And.Join(r.Err, a.knownPauses(waiting).holding(r.Entry.Key))
+			r.Err = catalog.And.Join(r.Err, a.knownPauses(waiting).Holding(r.Entry.Key))
 		}
 		onResult(a.writer.withShardAdvice(r))
 	}
@@ -289,7 +289,7 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 	a.finder.checkGroup(ctx, c, changes)
 	pauses := a.knownPauses(ctx)
 	for i, s := range changes {
-		if pause := pauses.holding(s.Entry.Key); pause != nil && !s.Skipped { // The message would only wait.
+		if pause := pauses.Holding(s.Entry.Key); pause != nil && !s.Skipped { // The message would only wait.
 			changes[i].Err = catalog.ResumeFirst.With(pause)
 		}
 	}

@@ -149,9 +149,9 @@ func (all Pauses) Of(k store.Key, entries ...Entry) Pauses {
 	})
 }
 
-// holding describes the pause that makes the messages of a key's topic wait, or returns nil if there is none. A pause
+// Holding describes the pause that makes the messages of a key's topic wait, or returns nil if there is none. A pause
 // that all instances are too old to obey holds nothing.
-func (all Pauses) holding(k store.Key) catalog.Text {
+func (all Pauses) Holding(k store.Key) catalog.Text {
 	for _, p := range all {
 		obeyed := len(p.Instances) == 0 || p.processes(func(in Instance) bool { return in.State != TooOld }) != ""
 		if k.Topic != "" && p.covers(k) && obeyed {

@@ -64,7 +64,7 @@ func (f *stallFinder) markPaused(lags []Lag) {
 	}
 }
 
-func (f *stallFinder) isPaused(k store.Key) bool { return f.pauses.holding(k) != nil }
+func (f *stallFinder) isPaused(k store.Key) bool { return f.pauses.Holding(k) != nil }
 
 // find sets Stalled, StalledQueues and Slow in each Lag. The error says why it cannot judge all backlogs.
 func (f *stallFinder) find(ctx context.Context, lags []Lag) (unknown error) {

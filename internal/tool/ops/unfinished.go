@@ -118,7 +118,7 @@ func (s *surveyor) addRetrying(ctx context.Context) error {
 		case m.State != status.Open:
 		case m.Dead():
 			deadLetters[m.ID()] = true
-		case s.pauses.holding(m.Key) != nil:
+		case s.pauses.Holding(m.Key) != nil:
 		case !s.dead.get(m.ID()).Dead:
 			messages = append(messages, m)
 		}
