@@ -94,6 +94,8 @@ func newConsole(a *ops.Admin, o Options) http.Handler {
 		c.pages[l] = template.Must(template.New("").Funcs(l.funcs()).ParseFS(files, "pages/*.html"))
 	}
 	confirm := c.page("confirm", c.withCoverage(c.queued(c.confirm)))
+	unblock := c.page("unblock", c.queued(c.confirmUnblock))
+	pause := c.page("pause", c.queued(c.confirmPause))
 	mux := http.NewServeMux()
 	mux.Handle("GET /static/{file}", http.FileServerFS(files))
 	mux.HandleFunc("GET /events", c.events)
@@ -105,11 +107,11 @@ func newConsole(a *ops.Admin, o Options) http.Handler {
 	mux.Handle("GET /change", confirm)
 	mux.Handle("POST /confirm", confirm) // a selection is too long for a URL
 	mux.Handle("GET /confirm", confirm)  // the further pages of a selection
-	mux.Handle("POST /change", c.starts((*view).rejection, prepareChange, c.change))
-	mux.Handle("GET /unblock", c.page("unblock", c.queued(c.confirmUnblock)))
-	mux.Handle("POST /unblock", c.starts((*view).rejection, prepareUnblock, c.unblock))
-	mux.Handle("GET /pause", c.page("pause", c.queued(c.confirmPause)))
-	mux.Handle("POST /pause", c.starts((*view).pauseRejection, preparePause, c.pause))
+	mux.Handle("POST /change", c.starts(confirm, (*view).rejection, prepareChange, c.change))
+	mux.Handle("GET /unblock", unblock)
+	mux.Handle("POST /unblock", c.starts(unblock, (*view).rejection, prepareUnblock, c.unblock))
+	mux.Handle("GET /pause", pause)
+	mux.Handle("POST /pause", c.starts(pause, (*view).pauseRejection, preparePause, c.pause))
 	mux.Handle("GET /result", c.page("result", c.result))
 	return withOneLeadingSlash(withSecurityHeaders(rejectOtherSites(mux)))
 }
@@ -185,6 +187,7 @@ type view struct {
 	StoreErr    error  // why the store did not respond when the request arrived
 	Form        url.Values
 	Err         error
+	BadReason   error // why the form is shown again
 
 	Stats       ops.Stats
 	Survey      ops.Survey
@@ -254,9 +257,17 @@ func (v *view) Translation() string {
 	return "?" + q.Encode()
 }
 
-// page returns a handler that calls respond.
-func (c *console) page(name string, fill func(*view) error) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { c.respond(w, r, name, fill) })
+// page is a handler that calls respond.
+type page struct {
+	console *console
+	name    string
+	fill    func(*view) error
+}
+
+func (c *console) page(name string, fill func(*view) error) page { return page{c, name, fill} }
+
+func (p page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	p.console.respond(w, r, p.name, p.fill)
 }
 
 // respond calls fill and writes the named template. If that fails, it writes an error page and sets the view's Err.
@@ -271,6 +282,8 @@ func (c *console) respond(w http.ResponseWriter, r *http.Request, name string, f
 		v.Err = err
 		name = "error"
 		status = statusOf(err)
+	} else if v.BadReason != nil {
+		status = statusOf(v.BadReason)
 	}
 	v.Page = name
 	text, err := c.render(name, v)

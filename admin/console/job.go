@@ -116,15 +116,15 @@ func (c *console) runner(r *http.Request) *background.Runner {
 
 // starts returns the handler of a confirmation form. It starts the form's job unless that has been done already, and
 // redirects to the job's page. rejection checks the visitor, and prepare checks the form. run returns an error if it
-// has no result to show.
+// has no result to show. A mistake in the reason leads back to the form.
 func (c *console) starts(
-	rejection func(*view) error, prepare func(*view, *job) error, run func(context.Context, *job) error,
+	form page, rejection func(*view) error, prepare func(*view, *job) error, run func(context.Context, *job) error,
 ) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		id := jobID(r.Form)
 		if c.runner(r).Find(id) == nil {
 			if err := c.start(r, id, rejection, prepare, run); err != nil {
-				c.respond(w, r, "error", func(*view) error { return err })
+				c.reject(w, r, form, err)
 				return
 			}
 		}
@@ -132,6 +132,19 @@ func (c *console) starts(
 		w.Header().Set("Location", "result?"+url.Values{"job": {id}, "lang": {string(languageOf(r))}}.Encode())
 		w.WriteHeader(http.StatusSeeOther)
 	})
+}
+
+// reject shows the form again if err is about its reason, and otherwise an error page.
+func (c *console) reject(w http.ResponseWriter, r *http.Request, form page, err error) {
+	isMissing := errors.Is(err, catalog.NoReason) || errors.Is(err, catalog.PlaceholderReason)
+	if isMissing || errors.Is(err, catalog.LongReason) {
+		c.respond(w, r, form.name, func(v *view) error {
+			v.BadReason = err
+			return form.fill(v)
+		})
+		return
+	}
+	c.respond(w, r, "error", func(*view) error { return err })
 }
 
 func (c *console) start(

@@ -39,6 +39,7 @@ func (v *view) showPage(all []ops.Entry) {
 func (v *view) PageAt(start int) string {
 	q := maps.Clone(v.Form)
 	q.Del("page") // Only the stream of updates has it.
+	q.Del("seen") // A form that is shown again has it, and it can be too long for a URL.
 	q.Set("start", strconv.Itoa(start))
 	return "?" + q.Encode()
 }

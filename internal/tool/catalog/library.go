@@ -11,8 +11,10 @@ import (
 
 // This file translates values of the library, which must not import the catalog.
 
-// Invalid returns an error that wraps [store.ErrInvalid] and the reason.
-func Invalid(reason error) error { return Detail.With(store.ErrInvalid, reason) }
+// Invalid returns an error that wraps [store.ErrInvalid] and the reason. The web UI shows only the reason.
+func Invalid(reason error) error { return invalidBecause.With(reason, store.ErrInvalid) }
+
+var invalidBecause = &Code{en: store.ErrInvalid.Error() + ": $1", ui: "$1", zh: "$1"}
 
 var (
 	invalid      = &Code{en: store.ErrInvalid.Error(), zh: "参数无效"}

@@ -37,7 +37,8 @@ var (
 var (
 	PauseLength = &Code{
 		en: "the length of a pause must be a positive duration such as 30m, 2h or 1d",
-		zh: "暂停时长必须是正数，例如 30m、2h 或 1d",
+		ui: "Enter a positive duration with a unit, such as 30m, 2h or 1d.",
+		zh: "暂停时长必须是带单位的正数，例如 30m、2h 或 1d",
 	}
 	PauseNeedsGroup = &Code{
 		en:    "a pause applies to one consumer group: choose it with Options.Group. $1",
