@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -391,4 +393,119 @@ func TestADismissedKeyShowsTheTimeOfItsDismissal(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestTheListsNameABrokerThatIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in := prepareOutage(t, "declined")
+		in.addConsumer(t, "billing", "a/1", "keys")
+		in.refuses.Store(true)
+		for language, want := range map[string]string{"en": "The broker is not responding", "zh": "Broker 无响应"} {
+			if page := in.overview(t, language); strings.Count(page, want) != 2 {
+				t.Errorf("want %q for the dead letters and the lag in\n%s", want, page)
+			}
+			for _, path := range []string{"/letters", "/keys", "/find"} {
+				if _, page := in.ask(t.Context(), "GET", path, "q=A0&lang="+language); !strings.Contains(page, want) {
+					t.Errorf("%s: want %q in\n%s", path, want, page)
+				}
+			}
+		}
+	})
+}
+
+func TestMarkingAGroupAsDoneNamesAnOrderThatIsRetryingAfterAReplay(t *testing.T) {
+	for _, c := range []struct{ hasRecord, whileFormIsOpen bool }{{false, false}, {true, false}, {true, true}} {
+		synctest.Test(t, func(t *testing.T) {
+			in := prepareOutage(t, "declined", "declined")
+			in.Messages[1].Send = func(ctx context.Context) error {
+				if c.hasRecord {
+					in.add(t, store.StatusRetrying, order("A1"))
+				}
+				return nil
+			}
+			const group = "action=mark-done&error=*declined"
+			time.Sleep(time.Minute)
+			form := in.confirmation(t, "/change", group)
+			replay := in.confirmation(t, "/change", "action=replay&key="+order("A1").String())
+			in.handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "/change?"+replay, nil))
+			time.Sleep(5 * time.Minute)
+			if !c.whileFormIsOpen {
+				form = in.confirmation(t, "/change", group)
+			}
+			_, page := in.ask(t.Context(), "POST", "/change", form+"&force=1")
+			named := strings.Contains(page, "</span>A1</a>") && strings.Contains(page, "can still run")
+			if !named || !strings.Contains(page, "1 of 2 changed") || in.isDone(t, "A1") || strings.Contains(page, "Left out") {
+				t.Errorf("%+v: want the key skipped and named in\n%s", c, page)
+			}
+		})
+	}
+}
+
+func TestAKeysPageSaysWhetherItsDeadLetterIsOpen(t *testing.T) {
+	for action, want := range map[string]string{
+		"": `badge dead">open<`, "replay": `badge done">closed<`, "mark-done": `badge done">closed<`,
+		"dismiss": `badge dismissed">`,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			in := prepareOutage(t, "declined")
+			in.addConsumer(t, "billing", "a/1", "keys")
+			time.Sleep(time.Minute)
+			if action != "" {
+				in.ask(t.Context(), "POST", "/change", in.confirmation(t, "/change", "error=*declined&action="+action))
+			}
+			_, page := in.ask(t.Context(), "GET", "/find", "q=A0")
+			record, messages, _ := strings.Cut(page, "Messages on the broker")
+			if !strings.Contains(messages, want) || strings.Contains(messages, "badge dead") != (action == "") {
+				t.Errorf("%q: want %s in\n%s", action, want, messages)
+			}
+			if action == "" && !strings.Contains(record, "attempts<dd>at most 1") {
+				t.Errorf("want an upper limit for the attempts in\n%s", record)
+			}
+		})
+	}
+}
+
+func TestKeysOffersNoReplayInAPausedTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in := prepareOutage(t, "declined")
+		saved := status.Settings{
+			Group: "billing", Application: "billing", Topics: map[string]status.Values{"orders": {status.PauseLimit: "3h"}},
+		}
+		in.put(t, saved.Metadata(time.Hour)...)
+		in.put(t, status.Pause{Topic: "orders", ID: "1", By: "bob", For: time.Hour}.Metadata(status.GroupName{Name: "billing"}))
+		in.add(t, store.StatusDead, store.Key{Application: "billing", Topic: "refunds", ID: "R1"})
+		for topic, wantRows := range map[string]int{"orders": 0, "refunds": 1, "": 1} {
+			_, page := in.ask(t.Context(), "GET", "/keys", "topic="+topic)
+			disabled := strings.Contains(page, "disabled>Run again") && strings.Contains(page, "when the topic has resumed")
+			rows := strings.Count(page, `data-actions="replay`)
+			if rows != wantRows || disabled != (rows == 0) || strings.Contains(page, `value="replay"`) == disabled {
+				t.Errorf("%q: got %d rows to run again, want %d in\n%s", topic, rows, wantRows, page)
+			}
+		}
+	})
+}
+
+func TestAMistakeInAFormLeadsBackToIt(t *testing.T) {
+	for _, c := range []struct{ path, query, typed, want string }{
+		{"/change", forget, "reason=+", "Enter a reason"},
+		{"/change", forget, "reason=+&lang=zh", "请填写操作原因"},
+		{"/change", forget, "reason=%3Cevil%09", `(?s)single line.*value="&lt;evil`},
+		{"/unblock", forget, "reason=why", `(?s)placeholder.*value="why"`},
+		{"/pause", "topic=orders", "reason=+&for=2h", `(?s)Enter a reason.*value="2h"`},
+		{"/pause", "topic=orders&action=resume", "reason=+", "Enter a reason"},
+		{"/pause", "topic=orders", "reason=r&for=30", `(?s)with a unit.*value="30"`},
+		{"/pause", "topic=orders", "reason=r&for=30&lang=zh", "带单位"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, saved := newPausedSite(t)
+			_, page := s.ask(t.Context(), "POST", c.path, c.query+"&job=a&"+c.typed)
+			isPlain := !regexp.MustCompile(`invalid argument|参数无效|<evil`).MatchString(page)
+			if !isPlain || !strings.Contains(page, `name="reason"`) || !regexp.MustCompile(c.want).MatchString(page) {
+				t.Errorf("%+v: want the form and a plain sentence in\n%s", c, page)
+			}
+			if !s.untouched() || saved().By != "bob" {
+				t.Errorf("%+v: got a change, want none", c)
+			}
+		})
+	}
 }

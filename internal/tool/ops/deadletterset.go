@@ -59,6 +59,22 @@ func (set deadLetterSet) of(m *inspect.Message) *deadLetter {
 	return l
 }
 
+// StatusOf returns Dead if the dead letter of a message is open, Retrying, Dismissed, or Done if its key has completed
+// since. It returns "" if the dead letter is unknown. The selection of d does not matter.
+func (d DeadLetters) StatusOf(m inspect.Message) Status {
+	switch l := d.all.of(&m); {
+	case l == nil:
+		return ""
+	case l.State == status.Dismissed:
+		return Dismissed
+	case l.State == status.Resolved:
+		return Done
+	case l.retried != nil:
+		return Retrying
+	}
+	return Dead
+}
+
 // realTopicOf returns the topic in which a dead letter has failed if it seems to name another one, or else "". RocketMQ
 // keeps a forged RETRY_TOPIC in the dead letters that it creates. The consumer has then listed the message under its
 // real topic, at the same time. Not every message keeps its ID. l may be nil.
