@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/storeadmin"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
@@ -35,10 +36,16 @@ func (s *Session) connect(ctx context.Context, allowsChanges bool) error {
 	return s.OpenBroker(ctx)
 }
 
+// compareTimeout limits IsOutdated's reading of the settings. A confirmed change may wait for two such reads, and its
+// page must report a frozen store within 10 s.
+const compareTimeout = 4 * time.Second
+
 // IsOutdated reports whether the consumers' settings or their shards have changed since the session read them. With
 // beforeChange, it also runs a check that needs new connections.
 func (s *Session) IsOutdated(ctx context.Context, beforeChange bool) (bool, error) {
-	groups, err := s.readGroups(ctx)
+	short, cancel := context.WithTimeout(ctx, compareTimeout)
+	defer cancel()
+	groups, err := s.readGroups(short)
 	if err != nil {
 		return false, fmt.Errorf("cannot read the consumers' settings: %w", err)
 	}
