@@ -52,7 +52,7 @@ func checkSASL(client *kgo.Client) error {
 	for _, m := range mechanisms {
 		if _, closes := m.(sasl.ClosingMechanism); closes {
 			return fmt.Errorf("the SASL mechanism %s is a sasl.ClosingMechanism, which several clients cannot share: "+
-				"use AsMechanism instead of AsMechanismWithClose, and close it yourself", m.Name())
+				"use AsMechanism instead of AsMechanismWithClose, and destroy the Kerberos client yourself", m.Name())
 		}
 	}
 	return nil

@@ -20,9 +20,9 @@ type Simulation struct {
 type CrashStore interface{ SimulatesCrashes() }
 
 // ErrTxInCrashTest is the result of a transaction handler on a [CrashStore].
-var ErrTxInCrashTest = errors.New("TestCrashes cannot run a transaction handler, because it commits with its record, " +
-	"so a crash cannot repeat it: deliver a message twice with a Consumer on a SQLite store instead, and move any " +
-	"effect outside the transaction to a plain handler with steps")
+var ErrTxInCrashTest = errors.New("TestCrashes cannot run a transaction handler, whose writes a crash cannot " +
+	"repeat: deliver a message twice with listenertest.Consumer on a SQLite store instead; effects outside the " +
+	"transaction belong in a plain handler with steps")
 
 type simulationKey struct{}
 

@@ -28,7 +28,7 @@ func main() {
 	l, err := grpclistener.New("billing", records, grpclistener.Options{Key: key.JSON("order.no")})
 	check(err)
 	check(l.Subscribe("orders", "*", charge))
-	check(l.Run(ctx, grpclistener.Server{Endpoint: "127.0.0.1:8081"})) // with TLS, until Ctrl-C
+	check(l.Run(ctx, grpclistener.Server{Endpoint: "127.0.0.1:8081"})) // The proxy needs a trusted certificate.
 }
 
 func check(err error) {

@@ -197,8 +197,8 @@ func (g *getCommand) listed(m inspect.Message) listedMessage {
 
 func printMessageTable(w io.Writer, list messageList, verbose bool) {
 	if verbose && len(list.Messages) > 0 {
-		fmt.Fprintln(w, "\nRETRIES counts the broker's redeliveries of one message; attempts counts the claims of the key,")
-		fmt.Fprintln(w, "including those of an operator's changes.")
+		fmt.Fprintln(w, "\nRETRIES counts the broker's redeliveries of one message; attempts counts the runs of the key,")
+		fmt.Fprintln(w, "and can include an operator's changes.")
 	}
 	if len(list.Messages) > 0 {
 		fmt.Fprintln(w, "\nMESSAGE ID\tSENT\tRETRIES\tDEAD LETTER\tKEY")
