@@ -2,8 +2,8 @@ package key
 
 import "errors"
 
-// An Extractor extracts the business key from a message. Create one with [JSON], [Keys], [Property], [Body], [Template],
-// [FirstOf] or [Func]. It is immutable and safe for concurrent use.
+// An Extractor extracts the business key from a message. Create one with [JSON], [Keys], [Property], [Body],
+// [Template], [FirstOf] or [Func]. It is immutable and safe for concurrent use.
 type Extractor struct {
 	extract    func(*Message) (string, error) // nil if the extractor is invalid
 	expression string                         // "" for a custom function
