@@ -1,6 +1,7 @@
 package config
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -86,6 +87,9 @@ func (t TLS) readPair() (*tls.Certificate, error) {
 		pems[i] = pem
 	}
 	pair, err := tls.X509KeyPair(pems[0], pems[1])
+	if err == nil && len(pair.Certificate) < bytes.Count(pems[0], []byte("-----BEGIN CERTIFICATE-----")) {
+		err = errors.New("a certificate of the chain is incomplete")
+	}
 	if err != nil {
 		return nil, fileProblem("cert_file", t.CertFile, err)
 	}

@@ -147,6 +147,10 @@ func TestTLSFiles(t *testing.T) {
 	wantProblem(t, store("ca_file: "+key), fmt.Sprintf("store.redis.tls.ca_file: %q: the file contains no certificate", key))
 	wantProblem(t, store("cert_file: "+cert+", key_file: "+otherKey),
 		fmt.Sprintf("store.redis.tls.cert_file: %q: tls: private key does not match public key", cert))
+	whole, _ := os.ReadFile(cert) // After an error, the problem below differs.
+	cut := write(t, "cut.pem", string(whole)+string(whole[:100]))
+	wantProblem(t, store("cert_file: "+cut+", key_file: "+key),
+		fmt.Sprintf("store.redis.tls.cert_file: %q: a certificate of the chain is incomplete", cut))
 	c := load(t, store(fmt.Sprintf("ca_file: %s, cert_file: %s, key_file: %s", cert, cert, key)))
 	tlsConfig, err := c.Store.Redis.TLS.Config()
 	if err != nil || tlsConfig.ServerName != "r" || tlsConfig.RootCAs == nil || len(tlsConfig.Certificates) != 1 {

@@ -52,6 +52,7 @@ type console struct {
 	silent   *cache[[]string]
 	pauses   *cache[topicPauses]
 	readOnly *cache[error]
+	ping     *cache[struct{}]
 	lists    listCaches
 	actions  actionCache
 	jobs     background.Runner
@@ -82,12 +83,13 @@ func newConsole(a *ops.Admin, o Options) http.Handler {
 		survey:   newCache(func(ctx context.Context) (ops.Survey, error) { return a.Survey(ctx, "", 0) }),
 		lag:      newCache(func(ctx context.Context) ([]ops.Lag, error) { return a.Lag(ctx, settings.StalledAfter) }),
 		silent:   newCache(func(ctx context.Context) ([]string, error) { return a.Silent(ctx, settings.StalledAfter) }),
+		readOnly: newCache(a.ReadOnly),
 		blocked: newCache(func(ctx context.Context) (ops.Blocked, error) {
 			return a.Blocked(ctx, "", settings.BlockedAfter)
 		}),
 	}
-	c.readOnly = newCache(c.readReadOnly)
-	c.readOnly.maxAge = refresh / 2
+	c.ping = newCache(c.pingStore)
+	c.ping.maxAge = refresh / 2
 	c.letters = newCache(c.readDeadLetters)
 	c.pauses = newCache(c.readPauses)
 	for _, l := range []language{english, chinese} {

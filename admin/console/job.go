@@ -156,7 +156,8 @@ func (c *console) start(
 		return err
 	}
 	v := c.view(r)
-	if v.ReadOnly, v.StoreErr = c.probe(ctx); v.StoreErr != nil {
+	c.watchStore(v)()
+	if v.StoreErr != nil {
 		return v.StoreErr
 	}
 	if err := rejection(v); err != nil {

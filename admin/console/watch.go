@@ -10,27 +10,26 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 )
 
-// A scan may take long, so only a small query can tell a frozen store from a large one. That query reads the consumers'
-// settings, which are cached for up to 3 s. With these limits, a page reports a frozen store within 10 s.
+// A scan may take long, so only a single small call can tell a frozen store from a large or distant one. With these
+// limits, a page reports a frozen store within 10 s.
 const (
 	probeTimeout  = 5 * time.Second
 	probeInterval = 500 * time.Millisecond
 )
 
-// probe returns why changes are turned off, if they are. A deploy can change that at any time. It returns an error
-// only if the store does not respond, because the page's own query shows any other failure.
-func (c *console) probe(ctx context.Context) (readOnly, _ error) {
-	readOnly, err := c.readOnly.get(context.WithoutCancel(ctx)) // Other visitors may be waiting for this query.
+// probe returns an error only if the store does not respond, because the page's own query shows any other failure.
+func (c *console) probe(ctx context.Context) error {
+	_, err := c.ping.get(context.WithoutCancel(ctx)) // Other visitors may be waiting for this call.
 	if !errors.Is(ops.FailedServer(err), catalog.StoreDown) {
-		return readOnly, nil
+		return nil
 	}
-	return readOnly, err
+	return err
 }
 
-func (c *console) readReadOnly(ctx context.Context) (reason, _ error) {
+func (c *console) pingStore(ctx context.Context) (struct{}, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	return c.admin.ReadOnly(ctx)
+	return struct{}{}, c.admin.Ping(ctx)
 }
 
 // watchStore sets v.ReadOnly, and gives v a request whose context ends when the store does not respond. The cause of
@@ -39,16 +38,20 @@ func (c *console) watchStore(v *view) (stop func()) {
 	original := v.request
 	ctx, cancel := context.WithCancelCause(original.Context())
 	v.request = original.WithContext(ctx)
-	if v.ReadOnly, v.StoreErr = c.probe(ctx); v.StoreErr != nil {
+	if v.StoreErr = c.probe(ctx); v.StoreErr != nil {
 		cancel(v.StoreErr)
 	}
 	go func() {
 		for sleep.For(ctx, probeInterval) {
-			if _, err := c.probe(ctx); err != nil {
+			if err := c.probe(ctx); err != nil {
 				cancel(err)
 			}
 		}
 	}()
+	v.ReadOnly, _ = c.readOnly.get(ctx) // A deploy can change it at any time. The page's own query shows a failure.
+	if cause := context.Cause(ctx); original.Context().Err() == nil {
+		v.StoreErr = cause
+	}
 	return func() {
 		cancel(nil)
 		v.request = original

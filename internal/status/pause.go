@@ -69,6 +69,12 @@ func ReadPauses(ctx context.Context, s store.Monitor, of GroupName) ([]Pause, er
 	return all, err
 }
 
+// Ping makes one small read, whose duration shows whether the store responds.
+func Ping(ctx context.Context, s store.Monitor) error {
+	_, err := s.GetMetadata(ctx, []string{pauseGroup(GroupName{})})
+	return err
+}
+
 // PausedTopic says why a process has paused a topic. Several causes can apply together. The times are by the clock of
 // that process.
 type PausedTopic struct {

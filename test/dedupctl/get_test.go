@@ -172,7 +172,9 @@ func TestOrdersWithAnUnsetIDStayOpenDeadLetters(t *testing.T) {
 			list, _ := status.ReadInventory(t.Context(), records, application) // After an error, it is empty.
 			return len(list.Entries) == 2
 		})
-		s.says(t, 1, "mark-done 00 --yes --reason test", "can close or skip different orders")
+		for _, flag := range []string{"--yes", "--dry-run", "--yes --force"} {
+			s.says(t, 1, "mark-done 00 --reason test "+flag, "can close or skip different orders")
+		}
 		s.produce(t, "K", "--body", `{"id":0}`)
 		s.awaitOutput(t, "get 0", `status: +done`, `warning: +the ID looks unset`)
 		s.produce(t, "K", "--body", `{"id":0}`)

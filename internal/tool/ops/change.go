@@ -203,7 +203,7 @@ func (a *Admin) Apply(ctx context.Context, c Change, entries []Entry, onResult f
 	case Dismiss:
 		return a.dismissAll(ctx, c, entries, finish)
 	}
-	if c.Action == MarkDone && !c.DryRun {
+	if c.Action == MarkDone && (!c.DryRun || slices.ContainsFunc(entries, hasUnsetID)) {
 		c.failed = a.reader.failedMessages(ctx)
 	}
 	for part := range slices.Chunk(entries, pageSize) {
@@ -271,6 +271,8 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 			s.Skipped = true
 		case c.Action == Forget && (e.Status == Done || e.Cached == CachedDone) && !c.Force:
 			s.Err = needsForce(catalog.AlreadyDone)
+		case c.Action == MarkDone && c.failed.closesOtherOrders(e):
+			s.Err = catalog.ClosesOtherOrders
 		case e.Status == Absent:
 			s.Err = cmp.Or(a.checkAbsent(ctx, c, e), rejection(c.Action, e.Status), s.caches.rejection(c.Action, e))
 		default:

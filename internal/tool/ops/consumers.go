@@ -22,6 +22,9 @@ func (a *Admin) ReadOnly(ctx context.Context) (reason, _ error) {
 	return cmp.Or(a.options.ReadOnly, known.Rejection()), nil
 }
 
+// Ping returns an error unless the store answers one small read.
+func (a *Admin) Ping(ctx context.Context) error { return status.Ping(ctx, a.store) }
+
 // CanPause reports whether the Admin currently accepts a pause or a resume. It may do so while it is ReadOnly.
 func (a *Admin) CanPause(ctx context.Context) bool {
 	_, err := a.admitPause(ctx, Change{DryRun: true})

@@ -120,6 +120,14 @@ func (rd reader) failedMessages(ctx context.Context) failedMessages {
 	return f
 }
 
+func hasUnsetID(e Entry) bool { return e.UnsetID() != nil }
+
+// closesOtherOrders reports whether a done key would close several messages that only share an unset ID.
+func (f failedMessages) closesOtherOrders(e Entry) bool {
+	isClosed := func(m status.Failure) bool { return m.State != status.Open }
+	return hasUnsetID(e) && len(slices.DeleteFunc(slices.Clone(f.byKey[e.Key.Bounded()]), isClosed)) > 1
+}
+
 // doneFingerprint returns the fingerprint with which a key is marked as done. It returns 0 if a duplicate of a failed
 // message could conflict with it, and then a warning for the operator.
 func (c Change) doneFingerprint(e Entry) (_ store.Fingerprint, warning catalog.Text) {

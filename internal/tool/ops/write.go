@@ -214,9 +214,6 @@ func (w writer) markDone(ctx context.Context, c Change, s *keyChange) error {
 	e := s.Entry
 	message := e.Record.Owner.Message()
 	fingerprint, warning := c.doneFingerprint(e)
-	if warning == catalog.Text(catalog.NoFingerprint) && e.UnsetID() != nil && !c.Force {
-		return needsForce(catalog.ClosesOtherOrders)
-	}
 	complete := func(owner store.Owner) error {
 		one := contract.Single(cmp.Or(w.shard, w.store))
 		err := one.CompleteWith(ctx, e.Key, owner.For(message), c.Retention, fingerprint)

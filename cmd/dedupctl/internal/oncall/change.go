@@ -61,7 +61,7 @@ func NewChangeCommand(t *cli.Tool, action ops.Action, short string) *cobra.Comma
 		f.DurationVar(&o.Retention, "retention", 0,
 			"how long the key stays done (default: the longest retention, at least 24h)")
 		f.BoolVar(&o.Force, "force", false, "mark a key that has no record even if no consumer has used this store,\n"+
-			"or if it has no tag while the topic's records have one;\nmark an ID of zeros that different orders share")
+			"or if it has no tag while the topic's records have one")
 	case ops.Forget:
 		f.BoolVar(&o.Force, "force", false, "allow forgetting a done key, so that its duplicates run again")
 	case ops.Dismiss:

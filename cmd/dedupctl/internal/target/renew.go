@@ -36,16 +36,21 @@ func (s *Session) connect(ctx context.Context, allowsChanges bool) error {
 	return s.OpenBroker(ctx)
 }
 
-// compareTimeout limits IsOutdated's reading of the settings. A confirmed change may wait for two such reads, and its
-// page must report a frozen store within 10 s.
-const compareTimeout = 4 * time.Second
+// pingTimeout limits IsOutdated's first call. A confirmed change may wait for two of them, and its page must report a
+// frozen store within 10 s.
+const pingTimeout = 4 * time.Second
 
 // IsOutdated reports whether the consumers' settings or their shards have changed since the session read them. With
 // beforeChange, it also runs a check that needs new connections.
 func (s *Session) IsOutdated(ctx context.Context, beforeChange bool) (bool, error) {
-	short, cancel := context.WithTimeout(ctx, compareTimeout)
-	defer cancel()
-	groups, err := s.readGroups(short)
+	if s.Records != nil {
+		ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+		defer cancel()
+		if err := status.Ping(ctx, s.Records); err != nil {
+			return false, fmt.Errorf("cannot read the consumers' settings: %w", err)
+		}
+	}
+	groups, err := s.readGroups(ctx)
 	if err != nil {
 		return false, fmt.Errorf("cannot read the consumers' settings: %w", err)
 	}
