@@ -14,6 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/admin/console"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/sleep"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/contract"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
@@ -35,6 +37,32 @@ func TestNewDeadLettersAppearSoonAfterTheBrokerIsBack(t *testing.T) {
 		if page := s.overview(t, "en"); !strings.Contains(page, "1 × card declined") {
 			t.Errorf("want the new dead letter in\n%s", page)
 		}
+	})
+}
+
+// distantStore needs a second for each read of metadata.
+type distantStore struct{ store.Store }
+
+func (s distantStore) GetMetadata(ctx context.Context, groups []string) ([]store.Metadata, error) {
+	if !sleep.For(ctx, time.Second) {
+		return nil, &store.Error{Driver: "distant", Op: "get", Class: store.NotApplied, Err: ctx.Err()}
+	}
+	return s.Store.GetMetadata(ctx, groups)
+}
+
+func TestASlowStoreIsNotTakenForAFrozenOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newEmptySite(ops.Options{})
+		s.addConsumer(t, "billing", "a/1", "keys")
+		a, err := ops.New(distantStore{s}, ops.Options{Application: "billing"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.handler = console.New((*admin.Admin)(a), console.Options{})
+		if code, page := s.ask(t.Context(), "GET", "/keys", "status=done"); code != http.StatusOK {
+			t.Errorf("got %d and\n%s", code, page)
+		}
+		time.Sleep(time.Minute) // The page's background queries end.
 	})
 }
 
