@@ -1,11 +1,11 @@
 package config
 
 import (
-	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"log/slog"
+	"regexp"
 	"sync"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/connect/configfile"
@@ -74,6 +74,8 @@ func (t TLS) Config() (*tls.Config, error) {
 	return c, nil
 }
 
+var certificateStart = regexp.MustCompile(`(?m)^-----BEGIN CERTIFICATE-`)
+
 func (t TLS) readPair() (*tls.Certificate, error) {
 	var pems [2][]byte
 	for i, part := range []struct{ key, file string }{{"cert_file", t.CertFile}, {"key_file", t.KeyFile}} {
@@ -87,7 +89,7 @@ func (t TLS) readPair() (*tls.Certificate, error) {
 		pems[i] = pem
 	}
 	pair, err := tls.X509KeyPair(pems[0], pems[1])
-	if err == nil && len(pair.Certificate) < bytes.Count(pems[0], []byte("-----BEGIN CERTIFICATE-----")) {
+	if err == nil && len(pair.Certificate) < len(certificateStart.FindAllIndex(pems[0], -1)) {
 		err = errors.New("a certificate of the chain is incomplete")
 	}
 	if err != nil {

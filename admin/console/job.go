@@ -155,7 +155,7 @@ func (c *console) start(
 	if err := background.Rejection(ctx); err != nil {
 		return err
 	}
-	v := c.view(r)
+	v := c.view(r.WithContext(ctx))
 	c.watchStore(v)()
 	if v.StoreErr != nil {
 		return v.StoreErr

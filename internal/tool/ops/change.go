@@ -271,6 +271,8 @@ func (a *Admin) plan(ctx context.Context, c Change, entries []Entry) ([]keyChang
 			s.Skipped = true
 		case c.Action == Forget && (e.Status == Done || e.Cached == CachedDone) && !c.Force:
 			s.Err = needsForce(catalog.AlreadyDone)
+		case c.Action == MarkDone && hasUnsetID(e) && c.failed.err != nil:
+			s.Err = c.failed.err
 		case c.Action == MarkDone && c.failed.closesOtherOrders(e):
 			s.Err = catalog.ClosesOtherOrders
 		case e.Status == Absent:
