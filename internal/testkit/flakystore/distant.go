@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/keyexpr"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
@@ -24,12 +25,13 @@ type Distant struct {
 // Unwrap returns the underlying store.
 func (s *Distant) Unwrap() store.Store { return s.Store }
 
-// Claim recognizes an early claim by SameMessageOnly, so the messages must have no fingerprints.
+// Claim recognizes an early claim by SameMessageOnly, so the messages must have no fingerprints. An unset ID
+// always has one, and is not counted.
 func (s *Distant) Claim(ctx context.Context, claims []store.Claim) {
 	time.Sleep(s.RoundTrip)
 	s.Store.Claim(ctx, claims)
 	for _, c := range claims {
-		if !c.SameMessageOnly || c.Result.State != store.Claimed {
+		if !c.SameMessageOnly || c.Result.State != store.Claimed || keyexpr.IsUnset(c.Key.ID) {
 			continue
 		}
 		s.Early.Add(1)
