@@ -127,7 +127,6 @@ func (e *Event) attrs() []slog.Attr {
 	add(e.RetryAfter > 0, slog.Duration("retry_after", e.RetryAfter))
 	add(e.completion != 0, slog.String("completion", e.completion.String()))
 	add(e.Redelivered, slog.Bool("redelivered", true))
-	add(e.Conflict && keyexpr.IsUnset(e.Key.ID), slog.String("hint", "the ID looks unset, so this may be another order"))
 	add(e.Fallback, slog.Bool("fallback_key", true))
 	add(e.Unprotected, slog.Bool("unprotected", true))
 	add(e.Shadow, slog.Bool("shadow", true))
@@ -135,16 +134,19 @@ func (e *Event) attrs() []slog.Attr {
 	add(e.Unrecorded, slog.Bool("unrecorded", true))
 	add(e.Canceled, slog.Bool("cancelled", true))
 	add(e.ExpiryRestored, slog.Bool("expiry_restored", true))
-	return append(attrs, e.causeAttrs()...)
+	return append(attrs, e.causeAttrs(e.Key)...)
 }
 
 // causeAttrs returns the attributes that say why a message has failed.
-func (r *Result) causeAttrs() (attrs []slog.Attr) {
+func (r *Result) causeAttrs(k Key) (attrs []slog.Attr) {
 	if r.Err != nil {
 		attrs = append(attrs, slog.Any("error", r.Err))
 	}
 	if r.Conflict { // The log has no fingerprints: an amount can be guessed from its hash.
 		attrs = append(attrs, slog.Bool("conflict", true))
+	}
+	if r.Conflict && keyexpr.IsUnset(k.ID) {
+		attrs = append(attrs, slog.String("hint", "the ID looks unset, so this may be another order"))
 	}
 	if p, ok := errors.AsType[*PanicError](r.Err); ok {
 		attrs = append(attrs, slog.String("stack", string(p.Stack)))

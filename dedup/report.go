@@ -168,8 +168,8 @@ func (rp *reporter) callObserver(ctx context.Context, observe func()) {
 
 // reportDead passes a dead letter to the log and the tracker.
 func (rp *reporter) reportDead(ctx context.Context, d *Delivery, r *Result, record deadRecord) {
-	attrs := append([]slog.Attr{slog.String("key", d.Key.String()), slog.String("msgId", d.MessageID)}, r.causeAttrs()...)
-	attrs = rp.withRemedy(d.Key, attrs...)
+	attrs := []slog.Attr{slog.String("key", d.Key.String()), slog.String("msgId", d.MessageID)}
+	attrs = rp.withRemedy(d.Key, append(attrs, r.causeAttrs(d.Key)...)...)
 	rp.logger.log(ctx, slog.LevelError, "dedup: moving a message to the dead-letter queue", attrs...)
 	rp.tracker.TrackDeadLetter(ctx, Failure{
 		Key: d.Key, Message: d.Message, Fingerprint: d.Fingerprint, Retention: record.retention(d.Policy), Result: *r,

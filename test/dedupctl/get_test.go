@@ -58,7 +58,7 @@ func TestGetListsTheMessagesOfAnOrder(t *testing.T) {
 		v := visitor{t, "http://ann:a-long-password@" + server.address(t)}
 		find := "find?q=" + url.QueryEscape("订单1")
 		page := v.text(http.Get(v.site + find))
-		matches(t, page, `(?s)will be skipped.*retries<dd>1.*in the dead-letter queue.*retries<dd>0`)
+		matches(t, page, `(?s)will be skipped.*retries<dd>1.*dead letter<dd><span class="badge done">closed.*retries<dd>0`)
 		matches(t, v.click(page, "body="), `&lt;b&gt;4111\\u009b2J\\xff`)
 		for _, text := range []string{
 			page, server.stderr.String(), s.ctl(t, 0, "get", "订单1"), s.ctl(t, 0, "get", "订单1", "-o", "json"),
@@ -135,7 +135,7 @@ func TestGetAndThePageShowAConflict(t *testing.T) {
 		s.awaitOutput(t, "get K", `status: +done`, `conflict: +another message`, ` yes +\S+::K\n\nConflict: the fingerprint of \S+ differs`)
 		matches(t, s.ctl(t, 0, "get", "K", "-o", "json"), `"dead_letter":false,"body_bytes".*"dead_letter":true,"conflict":true`)
 		v := visitor{t, "http://" + call(t, nil, "serve", "-c", s.file, "--listen", "127.0.0.1:0").address(t)}
-		matches(t, v.text(http.Get(v.site+"find?q=K")), `(?s)in the dead-letter queue.*its fingerprint differs`)
+		matches(t, v.text(http.Get(v.site+"find?q=K")), `(?s)dead letter<dd><span class="badge dead">open.*its fingerprint differs`)
 	}, "key: keys", "key: keys, fingerprint: 'json:amount'")
 }
 
