@@ -59,7 +59,7 @@ func IsUnset(id string) bool {
 	return id != ""
 }
 
-// defaults has the listeners' default keys, which look like a user's function.
+// defaults has the listeners' default keys. They come from key.Func, so only this tells them from a user's function.
 var defaults sync.Map
 
 // MarkDefault notes that an extractor is a listener's default key, and returns it.
