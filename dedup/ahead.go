@@ -14,8 +14,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// releaseRetryPause is the pause after a failed release of an early claim. A delivery of its key does not wait for it.
-const releaseRetryPause = 10 * time.Second
+// releaseRetryDelay is the delay after a failed release of an early claim. A delivery of its key does not wait for it.
+const releaseRetryDelay = 10 * time.Second
 
 // DeliverAndClaimNext is [Guard.Deliver] for an ordered consumer. If fn succeeds, the guard records the success and
 // claims the next message's key concurrently, so the consumer waits for the store only once per message.
@@ -278,7 +278,7 @@ func (c *earlyCall) end(ctx context.Context) {
 	c.releaseUnused(ctx)
 	for i := range c.claims {
 		if e := &c.claims[i]; e.held && c.guard.now()-e.result.Now < e.lease+e.attemptRetention {
-			c.timer.Reset(releaseRetryPause)
+			c.timer.Reset(releaseRetryDelay)
 		} else {
 			c.guard.earlyClaims.remove(e)
 		}

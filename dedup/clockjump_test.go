@@ -136,7 +136,7 @@ func TestAClockJumpRepeatsNoRunningHandler(t *testing.T) {
 	}
 }
 
-func TestAFailedRenewalKeepsItsPauseAfterAClockJump(t *testing.T) {
+func TestAFailedRenewalKeepsItsDelayAfterAClockJump(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newJumpingStore(t)
 		s.renewErr = errBoom

@@ -14,8 +14,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// markPause is how long MarkDead waits before it retries after a store error.
-const markPause = 200 * time.Millisecond
+// markDelay is how long MarkDead waits before it retries after a store error.
+const markDelay = 200 * time.Millisecond
 
 // deadLetterOwner is the owner ID of every claim on the record of an ordered dead letter. Because all consumers use the
 // same ID, such a claim is never rejected as busy.
@@ -77,7 +77,7 @@ func (g *Guard) writeDead(ctx context.Context, d *Delivery, r *Result) (deadReco
 		if err == nil || store.ErrorClassOf(err) == store.NotRetryable || ctx.Err() != nil {
 			return record, err
 		}
-		sleep.For(ctx, markPause)
+		sleep.For(ctx, markDelay)
 	}
 }
 

@@ -77,9 +77,9 @@ func New(s store.Store, o Options) (*Guard, error) {
 		draining: drainingCtx, stopWaiting: stopWaiting,
 		earlyClaims: earlyClaims{draining: draining, byKey: map[store.Key]*earlyClaim{}},
 	}
-	// After an outage an owner needs the rest of a call that times out, a pause, and a second call. Two more
+	// After an outage an owner needs the rest of a call that times out, a delay, and a second call. Two more
 	// seconds let its client reconnect.
-	g.grace = 2*o.CallTimeout + protocol.MaxRenewPause + 2*time.Second
+	g.grace = 2*o.CallTimeout + protocol.MaxRenewDelay + 2*time.Second
 	if contract.IsInstant(s) { // such a store never blocks and is never down
 		g.deadlines = deadline.New(0)
 		g.grace = 0

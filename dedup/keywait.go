@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
 
-// A delivery that waits for a busy key polls the store after minPoll. The pause doubles each time, up to maxPoll.
+// A delivery that waits for a busy key polls the store after minPoll. The delay doubles each time, up to maxPoll.
 const (
 	minPoll = 10 * time.Millisecond
 	maxPoll = 5 * time.Second
@@ -24,20 +24,20 @@ const (
 // keyWait tracks how long and how often a delivery has waited for its key to become free.
 type keyWait struct {
 	start     time.Duration // when the first attempt started
-	total     time.Duration // the time spent in pauses so far
-	pauses    int
+	total     time.Duration // the time spent in delays so far
+	delays    int
 	graceEnds time.Duration // the latest time to take over an expired claim; 0 if the delivery waits for none
 }
 
 // elapsed returns the time since the delivery's first attempt started, or 0 if it has not had to wait yet.
 func (w *keyWait) elapsed(now time.Duration) time.Duration {
-	if w.start == 0 && w.pauses == 0 {
+	if w.start == 0 && w.delays == 0 {
 		return 0
 	}
 	return now - w.start
 }
 
-// waitForKey pauses a delivery that could not run, usually because its key is busy, and reports whether to try
+// waitForKey delays a delivery that could not run, usually because its key is busy, and reports whether to try
 // again. If the wait times out or is interrupted, it adds the reason to the error in m.Result.
 func (g *Guard) waitForKey(ctx context.Context, d *Delivery, m *protocol.Machine) (runAgain bool) {
 	wait := &d.wait
@@ -47,7 +47,7 @@ func (g *Guard) waitForKey(ctx context.Context, d *Delivery, m *protocol.Machine
 		return false
 	}
 	now := g.now()
-	if wait.start == 0 && wait.pauses == 0 {
+	if wait.start == 0 && wait.delays == 0 {
 		wait.start = cmp.Or(m.Started, now)
 	}
 	left := min(maxPoll, limit-wait.elapsed(now))
@@ -57,27 +57,27 @@ func (g *Guard) waitForKey(ctx context.Context, d *Delivery, m *protocol.Machine
 	}
 	poll := maxPoll
 	if errors.Is(r.Err, ErrBusy) {
-		poll = min(retry.Backoff(wait.pauses, minPoll, maxPoll), max(r.RetryAfter, minPoll))
+		poll = min(retry.Backoff(wait.delays, minPoll, maxPoll), max(r.RetryAfter, minPoll))
 	}
 	wait.graceEnds = 0
 	if inGracePeriod(r.Err) {
 		wait.graceEnds = m.GraceEnds
-		left = min(left, breaker.MaxPause)
+		left = min(left, breaker.MaxDelay)
 	}
 	err := g.waiters.Wait(ctx, &d.Key, poll, left)
-	var minPause time.Duration
+	var minDelay time.Duration
 	if r.Attempt > 0 { // The handler or the Verifier may have been called.
-		minPause = retry.FailurePause
+		minDelay = retry.FailureDelay
 	}
-	for end := now + min(minPause, left); err == nil && g.now() < end; {
+	for end := now + min(minDelay, left); err == nil && g.now() < end; {
 		err = g.waiters.Wait(ctx, &d.Key, poll, end-g.now())
 	}
-	wait.pauses++
+	wait.delays++
 	wait.total += g.now() - now
 	switch {
 	case err != nil:
 		r.Err = fmt.Errorf("%w: %w", err, r.Err)
-	case left < minPause:
+	case left < minDelay:
 		r.Err = d.waitTimedOut(r.Err)
 	default:
 		return true

@@ -355,16 +355,16 @@ func (s *stepState) retry(ctx context.Context, call func(context.Context) error)
 		if err == nil {
 			return
 		}
-		pause := protocol.StorePause(try)
+		delay := protocol.StoreDelay(try)
 		limit := config.RecordWait
 		if s.run.ctx.parent.Err() != nil {
 			limit = min(limit, config.ClaimTimeout)
 		}
-		if errors.Is(err, store.ErrNotOwner) || errors.Is(err, store.ErrInvalid) || g.now()-start+pause > limit {
+		if errors.Is(err, store.ErrNotOwner) || errors.Is(err, store.ErrInvalid) || g.now()-start+delay > limit {
 			_ = s.fail(err) // the caller reads s.failure
 			return
 		}
-		sleep.For(ctx, pause)
+		sleep.For(ctx, delay)
 	}
 }
 

@@ -72,8 +72,8 @@ func (l observers) ObserveLoss(ctx context.Context, loss Loss) {
 
 const (
 	unhealthyFor  = time.Minute            // how long Healthy returns a loss
-	watchInterval = time.Second            // the pause between two heartbeats
-	watchRetry    = 100 * time.Millisecond // the pause in an outage: a loss should be known before waiting messages run
+	watchInterval = time.Second            // the interval between two heartbeats
+	watchRetry    = 100 * time.Millisecond // the interval in an outage: a loss should be known before waiting messages run
 )
 
 // Healthy returns the [Loss] that [Guard.Watch] detected within the last minute, or nil. It

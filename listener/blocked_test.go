@@ -17,7 +17,7 @@ import (
 // Unwrap lets Watch and package ops find the metadata of the store.
 func (s *orderedStore) Unwrap() store.Store { return s.Store }
 
-// failsAtB makes the message "b" pause for an hour after its first run.
+// failsAtB makes the message "b" wait for an hour after its first run.
 func failsAtB(id string, run int) error {
 	if id == "b" && run == 1 {
 		return dedup.RetryAfter(errBoom, time.Hour)

@@ -134,7 +134,7 @@ func (l *base) reject(h *handler, problem string) Callback {
 	l.core.Log.Error("dedup: "+problem+": every message will be sent back", "consumerGroup", l.group)
 	return l.register(h, func(ctx context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		if c, _ := primitive.GetOrderlyCtx(ctx); c != nil || l.options.orderly {
-			return push.Suspend(c, msgs, firstPause), nil
+			return push.Suspend(c, msgs, firstDelay), nil
 		}
 		return consumer.ConsumeRetryLater, nil
 	})

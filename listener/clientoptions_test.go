@@ -291,6 +291,6 @@ func TestClientOptionsOfAnOrderlyListener(t *testing.T) {
 	fail := l.Each(func(context.Context, *primitive.MessageExt) error { return errBoom })
 	_, err = fail(primitive.WithOrderlyCtx(t.Context(), queue), orders("1")...)
 	if got := queue.SuspendCurrentQueueTimeMillis; err != nil || got != 10_000 {
-		t.Errorf("got %v and a pause of %d ms, want the first 10 s of the option's pause", err, got)
+		t.Errorf("got %v and a delay of %d ms, want the first 10 s of the option's delay", err, got)
 	}
 }

@@ -24,13 +24,13 @@ func (o Options) conflicts(p dedup.Policy, canSend bool) (found []conflict) {
 	if len(o.DelayLevels) == 0 || slices.Min(o.DelayLevels) <= 0 || o.MaxReconsumeTimes < 1 || p.Validate() != nil {
 		return nil // validation reports these errors
 	}
-	checkAttemptRetention := func(longestPause time.Duration) {
-		for _, err := range core.CheckAttemptRetention(p, longestPause) {
+	checkAttemptRetention := func(longestDelay time.Duration) {
+		for _, err := range core.CheckAttemptRetention(p, longestDelay) {
 			found = append(found, conflict{err, true})
 		}
 	}
 	if o.orderly { // An orderly consumer uses neither the broker's retries nor the client's consume timeout.
-		checkAttemptRetention(maxPause)
+		checkAttemptRetention(maxDelay)
 		return found
 	}
 	table := levels(o.DelayLevels)

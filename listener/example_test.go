@@ -113,7 +113,7 @@ func ExampleTopic() {
 	// run orders created
 }
 
-// A handler that hits a rate limit asks for a pause. RocketMQ gets the first delay level that is long enough.
+// A handler that hits a rate limit asks for a delay. RocketMQ gets the first delay level that is long enough.
 func Example_retryAfter() {
 	records, _ := memstore.New(memstore.Options{})
 	l, err := listener.NewDedupConcurrentListener("billing", records, listener.Options{Key: key.JSON("no"), Logger: quiet()})

@@ -203,7 +203,7 @@ func (o Options) longestDelay() time.Duration {
 // longestRetry returns the longest delay that the listener chooses for a retry.
 func (o Options) longestRetry(p dedup.Policy) time.Duration {
 	if o.orderly {
-		return maxPause
+		return maxDelay
 	}
 	return levels(o.DelayLevels).longestRetryDelay(p.Lease, o.MaxReconsumeTimes)
 }

@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	// The pause after a failure starts at firstPause and doubles up to maxPause.
-	firstPause = time.Second
-	maxPause   = 30 * time.Second
-	// maxQueueWait limits each wait or pause of the listener. The client then checks that it still owns the queue. The
+	// The delay after a failure starts at firstDelay and doubles up to maxDelay.
+	firstDelay = time.Second
+	maxDelay   = 30 * time.Second
+	// maxQueueWait limits each wait or delay of the listener. The client then checks that it still owns the queue. The
 	// lock of a lost queue is kept until its callback returns, but may expire after 40 seconds.
 	maxQueueWait = 10 * time.Second
 	// batchTime limits how long the listener keeps starting messages of one batch. It then returns, so that the client
@@ -90,7 +90,7 @@ func (l *DedupOrderlyListener) newCallback(h *handler, _ bool) Callback {
 			if v := recover(); v != nil { // A panic would silently stop the queue, or crash the process.
 				l.core.Log.Error("dedup: a panic outside the handler is blocking the queue", "consumerGroup", l.group,
 					"error", &dedup.PanicError{Value: v}, "stack", string(debug.Stack()))
-				result = push.Suspend(c, msgs, firstPause)
+				result = push.Suspend(c, msgs, firstDelay)
 			}
 		}()
 		concurrent, _ := primitive.GetConcurrentlyCtx(ctx)
@@ -138,7 +138,7 @@ func queueOf(m *primitive.MessageExt, simulation *rmq.Simulation) primitive.Mess
 }
 
 // consume works through a batch until it is finished, a message must wait, or batchTime is over. In the last case it
-// suspends the queue without a pause: the client delivers the batch again, but only if it still owns the queue.
+// suspends the queue without a delay: the client delivers the batch again, but only if it still owns the queue.
 func (l *DedupOrderlyListener) consume(
 	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, msgs []*primitive.MessageExt,
 ) consumer.ConsumeResult {
@@ -146,23 +146,23 @@ func (l *DedupOrderlyListener) consume(
 	ctx, cancel := canceledWith(ctx, l.handlerContext)
 	defer cancel()
 	for start := time.Now(); ; {
-		finished, pause := l.consumeNext(ctx, c, r, msgs)
+		finished, delay := l.consumeNext(ctx, c, r, msgs)
 		if finished {
 			return consumer.ConsumeSuccess
 		}
-		if pause > 0 || time.Since(start) >= batchTime {
-			return push.Suspend(c, slices.Concat(msgs, batch), min(pause, maxQueueWait))
+		if delay > 0 || time.Since(start) >= batchTime {
+			return push.Suspend(c, slices.Concat(msgs, batch), min(delay, maxQueueWait))
 		}
 	}
 }
 
 // consumeNext works on the first unfinished message of a batch. It reports whether the whole batch is finished, and
-// otherwise how long its queue must pause.
+// otherwise how long its queue must wait.
 func (l *DedupOrderlyListener) consumeNext(
 	ctx context.Context, c *primitive.ConsumeOrderlyContext, r route, msgs []*primitive.MessageExt,
-) (finished bool, pause time.Duration) {
+) (finished bool, delay time.Duration) {
 	if !l.gate.enter() {
-		return false, firstPause
+		return false, firstDelay
 	}
 	defer l.gate.leave()
 	q := l.queues.enter(r.queue)
@@ -173,8 +173,8 @@ func (l *DedupOrderlyListener) consumeNext(
 	if q.head.batch == nil {
 		l.startHead(ctx, r, q, msgs[q.finished:])
 	}
-	paused := time.Now().Before(q.head.due) && !q.head.RetryNow() && r.simulation == nil
-	if paused || !l.advance(ctx, c, r, &q.head, msgs[q.finished]) {
+	delayed := time.Now().Before(q.head.due) && !q.head.RetryNow() && r.simulation == nil
+	if delayed || !l.advance(ctx, c, r, &q.head, msgs[q.finished]) {
 		l.queues.noteFailures(q, msgs[q.finished])
 		return false, max(time.Until(q.head.due), time.Millisecond)
 	}
@@ -259,29 +259,29 @@ func (l *DedupOrderlyListener) deliver(ctx context.Context, c *primitive.Consume
 		return
 	}
 
-	pauses := []time.Duration{retry.Backoff(h.failures, firstPause, maxPause)}
+	delays := []time.Duration{retry.Backoff(h.failures, firstDelay, maxDelay)}
 	if managed := l.consumers.Current(); managed != nil && managed.SuspendTime() > 0 {
-		pauses[0] = managed.SuspendTime()
+		delays[0] = managed.SuspendTime()
 	}
-	if c.SuspendCurrentQueueTimeMillis > 0 { // The user's callback has chosen the pause.
-		pauses[0] = time.Duration(c.SuspendCurrentQueueTimeMillis) * time.Millisecond
+	if c.SuspendCurrentQueueTimeMillis > 0 { // The user's callback has chosen the delay.
+		delays[0] = time.Duration(c.SuspendCurrentQueueTimeMillis) * time.Millisecond
 	}
 	policy := &it.Delivery.Policy
-	pauses[0] = min(pauses[0], policy.AttemptRetention-policy.Lease) // The saved steps must outlast the pause.
+	delays[0] = min(delays[0], policy.AttemptRetention-policy.Lease) // The saved steps must outlast the delay.
 	cannotRun := it.Delivery.Err != nil
 	if cannotRun && it.Result.Outcome == dedup.Deferred {
 		it.Result.Outcome = dedup.Failed // For example, the body cannot be decompressed. Waiting does not change that.
 	}
 	// The listener applies MaxAttempts itself where the store cannot count the attempts: for a message that cannot run.
 	if (cannotRun && h.failures+1 == policy.MaxAttempts) || h.failures >= l.maxRetries(r) {
-		pauses = nil
+		delays = nil
 	}
 	var failed int
 	interrupted := l.core.Interrupted(l.handlerContext, it)
-	action, pause := core.NextAction(&it.Result, interrupted, pauses, &failed, &h.notStarted)
+	action, delay := core.NextAction(&it.Result, interrupted, delays, &failed, &h.notStarted)
 	h.action = action
-	h.due = time.Now().Add(pause)
-	h.Pause(pause, nil)
+	h.due = time.Now().Add(delay)
+	h.StartDelay(delay, nil)
 	h.failures += failed
 	if action == core.DeadLetter {
 		h.deadEvent = l.core.TakeDeadEvent(it)
@@ -334,14 +334,14 @@ func (l *DedupOrderlyListener) deadLetter(ctx context.Context, r route, h *head)
 	return l.core.Guard.RecordDead(ctx, l.core.Rules.DeadDelivery(it), it.Result)
 }
 
-// waitAfter reports whether err is nil. Otherwise it pauses the queue, and logs the first such error of a message. The
+// waitAfter reports whether err is nil. Otherwise it delays the queue, and logs the first such error of a message. The
 // log line also says why the message failed, because the dead letter itself is logged only after the store has
 // recorded it.
 func (l *DedupOrderlyListener) waitAfter(err error, h *head) bool {
 	if err == nil {
 		return true
 	}
-	h.due = time.Now().Add(firstPause)
+	h.due = time.Now().Add(firstDelay)
 	if it := h.batch.Items[0]; !h.logged {
 		h.logged = true
 		l.core.Log.Error("dedup: a queue is blocked; retrying", "consumerGroup", l.group,

@@ -192,7 +192,7 @@ func pulled(ids string) (msgs []*primitive.MessageExt) {
 	return msgs
 }
 
-// once calls cb and pauses as the client does, with a retry limit of 0. It reports whether the batch is committed.
+// once calls cb and waits as the client does, with a retry limit of 0. It reports whether the batch is committed.
 func (q *orderedQueue) once(cb listener.Callback, msgs []*primitive.MessageExt) bool {
 	c := primitive.NewConsumeOrderlyContext()
 	result, err := cb(primitive.WithOrderlyCtx(context.Background(), c), msgs...)
@@ -476,7 +476,7 @@ func TestConsumerThatLostItsQueueSkipsRestOfBatch(t *testing.T) {
 	})
 }
 
-func TestAnOrderlyCallbackKeepsItsKeyItsPauseAndItsMessages(t *testing.T) {
+func TestAnOrderlyCallbackKeepsItsKeyItsDelayAndItsMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newOrderedQueue(t)
 		l, _ := q.member()
@@ -492,7 +492,7 @@ func TestAnOrderlyCallbackKeepsItsKeyItsPauseAndItsMessages(t *testing.T) {
 		q.consume(cb, "a b a")
 		q.want("0/0 0/1 0/2 1/0 1/1 1/2")
 		if took := time.Since(start).Round(time.Second); took != 4*45*time.Second {
-			t.Errorf("it took %v, want four pauses of 45 s", took)
+			t.Errorf("it took %v, want four delays of 45 s", took)
 		}
 	})
 }

@@ -42,7 +42,7 @@ type head struct {
 	batch     *core.Batch[*primitive.MessageExt] // a batch of only this message
 	body      []byte                             // its body, as middleware passed it on
 	action    core.Action                        // what to do next, as decided after its latest delivery
-	due       time.Time                          // when its pause ends
+	due       time.Time                          // when its delay ends
 	deadEvent *core.DeadEvent                    // nil unless action is DeadLetter
 	failures  int
 	published bool // it is in the dead-letter queue, but the store may not know that yet

@@ -31,7 +31,7 @@ func (l *DedupConcurrentListener) rescueAll(ctx context.Context, r route, items 
 	for r.err == nil && len(items) > 0 { // Another group's messages must not reach our retry topic.
 		items = l.rescue(ctx, r, items)
 		if slices.ContainsFunc(items, func(it *item) bool { return it.Result.Attempt > 0 }) {
-			sleep.For(ctx, retry.FailurePause) // The handler or the Verifier may just have failed.
+			sleep.For(ctx, retry.FailureDelay) // The handler or the Verifier may just have failed.
 		}
 		if !l.process(ctx, r, items) {
 			return false
@@ -165,7 +165,7 @@ func (l *DedupConcurrentListener) batchResult(
 		for _, it := range items {
 			msgs = append(msgs, it.Source)
 		}
-		return push.Suspend(orderly, msgs, firstPause)
+		return push.Suspend(orderly, msgs, firstDelay)
 	}
 	for _, it := range items {
 		rmq.SetOrigin(it.Source)

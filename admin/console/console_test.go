@@ -82,7 +82,7 @@ func newSite(t testing.TB, who string) *site {
 	if err := status.SaveDeadLetters(ctx, s, status.Failure{Key: dead, MessageID: hostile, Error: hostile, ErrorText: hostile}); err != nil {
 		t.Fatal(err)
 	}
-	first := status.BlockedMessage{Queue: hostile, MessageID: hostile, Key: dead.String(), Error: hostile, Why: status.WhyFails, Pause: time.Hour}
+	first := status.BlockedMessage{Queue: hostile, MessageID: hostile, Key: dead.String(), Error: hostile, Why: status.WhyFails, Delay: time.Hour}
 	queues, _ := status.BlockedReport{Application: "billing", Process: hostile, Messages: []status.BlockedMessage{first}, More: 1}.Metadata("a", 0)
 	queues[0].Retention = time.Hour
 	if err := s.PutMetadata(ctx, queues); err != nil {

@@ -110,7 +110,7 @@ func newIncident(t *testing.T, cause, otherCause string) *site {
 	broker.Messages = append(broker.Messages, slices.Repeat([]inspect.Message{behind}, 211)...)
 	s.addBlocked(t, status.BlockedMessage{
 		Name: "first", Topic: "orders", Queue: "orders/broker-a/3", MessageID: "0A00000700012A9F3C5E41D80017",
-		Key: waiting.Key.String(), Why: status.WhyFails, Error: "timeout", Age: 4 * time.Minute, Pause: 30 * time.Second,
+		Key: waiting.Key.String(), Why: status.WhyFails, Error: "timeout", Age: 4 * time.Minute, Delay: 30 * time.Second,
 	})
 	since := now.AddDate(0, 0, -20).Truncate(time.Hour)
 	s.putJSON(t, `coverage "billing"`, "since", map[string]any{"application": "billing", "kind": "since", "time": since})

@@ -58,13 +58,13 @@ type Head struct {
 
 	since     time.Time // when the message became the head
 	started   time.Time // when the current delivery started; zero between deliveries
-	due       time.Time // when the current pause ends
+	due       time.Time // when the current delay ends
 	expires   time.Time // see ExpireAt; zero for never
 	why       string    // why the latest delivery has not finished the message
 	class     string    // the class of that delivery's error
 	succeeded bool
 	canceled  bool   // the handler of the current delivery was canceled
-	wake      func() // ends the current pause; may be nil
+	wake      func() // ends the current delay; may be nil
 
 	failure error // the latest error of the handler before an operator asked for a dead letter
 
@@ -142,9 +142,9 @@ func (it *Item[M]) AfterDelivery(h *Head) {
 	})
 }
 
-// Pause records that the head is waiting for its next delivery. If an operator ends the pause, RetryNow returns true,
-// and wake is called every second until that delivery starts. wake may be nil.
-func (h *Head) Pause(d time.Duration, wake func()) {
+// StartDelay records that the head is waiting for its next delivery. If an operator ends the delay, RetryNow returns
+// true, and wake is called every second until that delivery starts. wake may be nil.
+func (h *Head) StartDelay(d time.Duration, wake func()) {
 	h.update(func() {
 		h.due = time.Now().Add(d)
 		h.wake = wake
@@ -278,7 +278,7 @@ func (h *Head) describe(now time.Time) status.BlockedMessage {
 	m := status.BlockedMessage{
 		Name: h.ensureName(), Number: h.number, Topic: forDisplay(cmp.Or(h.key.Topic, p.Topic)), Queue: forDisplay(queue),
 		MessageID: forDisplay(cmp.Or(p.MessageID, fmt.Sprintf("%d@%d", p.Queue, p.Offset))),
-		Why:       h.reason(now), Error: h.class, Age: now.Sub(h.since), Pause: max(h.due.Sub(now), 0),
+		Why:       h.reason(now), Error: h.class, Age: now.Sub(h.since), Delay: max(h.due.Sub(now), 0),
 		Alone: h.alone, AloneFor: h.aloneUntil.Sub(h.since),
 	}
 	if h.key.ID != "" {

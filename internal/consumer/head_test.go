@@ -15,7 +15,7 @@ func TestTheHeadOfASuccessfulMessageAllocatesNothing(t *testing.T) {
 		h := c.NewHead(Position{Topic: "orders"}, nil)
 		it.BeforeDelivery(h)
 		it.AfterDelivery(h)
-		h.Pause(0, nil)
+		h.StartDelay(0, nil)
 		h.Finish()
 	})
 	if got != 0 {
@@ -51,7 +51,7 @@ func BenchmarkHeads(b *testing.B) {
 			h := c.NewHead(Position{Topic: "orders"}, nil)
 			it.BeforeDelivery(h)
 			it.AfterDelivery(h)
-			h.Pause(0, nil)
+			h.StartDelay(0, nil)
 			h.Finish()
 		}
 	})

@@ -32,20 +32,20 @@ func TestOutcomeOfFailedKeyOrFingerprint(t *testing.T) {
 		mode      dedup.Mode
 		unordered bool
 		action    consumer.Action
-		pause     time.Duration
+		delay     time.Duration
 	}{
 		"not JSON":             {f: key.JSON("no"), action: dead},
 		"several KEYS":         {f: key.Template("v2:{keys}"), action: dead},
-		"without order":        {f: key.JSON("no"), unordered: true, action: retry, pause: usual},
-		"MissingRetry":         {f: key.JSON("no"), missing: key.MissingRetry, action: retry, pause: usual},
+		"without order":        {f: key.JSON("no"), unordered: true, action: retry, delay: usual},
+		"MissingRetry":         {f: key.JSON("no"), missing: key.MissingRetry, action: retry, delay: usual},
 		"MissingRun":           {f: key.JSON("no"), missing: key.MissingRun, action: dead},
 		"shadow mode":          {f: key.JSON("no"), mode: dedup.Shadow, action: consumer.Acknowledge},
-		"the user's error":     {f: fails(down), action: retry, pause: usual},
+		"the user's error":     {f: fails(down), action: retry, delay: usual},
 		"Permanent":            {f: fails(dedup.Permanent(later)), missing: key.MissingRetry, action: dead},
-		"RetryAfter":           {f: fails(later), missing: key.MissingDeadLetter, action: retry, pause: time.Minute},
-		"NotStarted":           {f: fails(dedup.NotStarted(down)), missing: key.MissingDeadLetter, action: retry, pause: usual},
-		"a delay over the cap": {f: fails(dedup.RetryAfter(down, 2*longest)), action: retry, pause: longest},
-		"a nil pointer":        {f: fails((*fs.PathError)(nil)), action: retry, pause: usual},
+		"RetryAfter":           {f: fails(later), missing: key.MissingDeadLetter, action: retry, delay: time.Minute},
+		"NotStarted":           {f: fails(dedup.NotStarted(down)), missing: key.MissingDeadLetter, action: retry, delay: usual},
+		"a delay over the cap": {f: fails(dedup.RetryAfter(down, 2*longest)), action: retry, delay: longest},
+		"a nil pointer":        {f: fails((*fs.PathError)(nil)), action: retry, delay: usual},
 	} {
 		for field, topic := range map[string]key.Topic{
 			"key": {Key: c.f}, "fingerprint": {Key: key.MessageID(), Fingerprint: c.f},
@@ -59,9 +59,9 @@ func TestOutcomeOfFailedKeyOrFingerprint(t *testing.T) {
 				topic.Policy.Mode = c.mode
 				for _, it := range processUnreadable(t, b, topic) {
 					var retries int
-					action, pause := consumer.NextAction(&it.Result, false, []time.Duration{usual}, &retries, new(int))
-					if action != c.action || pause != c.pause || (retries == 1) != (action == retry) {
-						t.Errorf("got action %d, %v and %d retries, want %d and %v", action, pause, retries, c.action, c.pause)
+					action, delay := consumer.NextAction(&it.Result, false, []time.Duration{usual}, &retries, new(int))
+					if action != c.action || delay != c.delay || (retries == 1) != (action == retry) {
+						t.Errorf("got action %d, %v and %d retries, want %d and %v", action, delay, retries, c.action, c.delay)
 					}
 				}
 			})

@@ -92,11 +92,11 @@ func (s *faultyStore) Transact(
 	return store.ClaimResult{State: store.Claimed, Attempt: 1}, cmp.Or(do(ctx, nil, 1), s.commitErr)
 }
 
-// tryFixture plays a listener that uses a OneTry. Its messages get three attempts, with pauses of 2 and 3 seconds.
+// tryFixture plays a listener that uses a OneTry. Its messages get three attempts, with delays of 2 and 3 seconds.
 type tryFixture struct {
 	*testing.T
 	options  consumer.Options
-	pauses   []time.Duration
+	delays   []time.Duration
 	inTx     bool
 	store    *faultyStore
 	consumer *consumer.Consumer[delivery]
@@ -108,7 +108,7 @@ type tryFixture struct {
 }
 
 func newTryFixture(t *testing.T) *tryFixture {
-	f := &tryFixture{T: t, pauses: []time.Duration{2 * time.Second, 3 * time.Second}}
+	f := &tryFixture{T: t, delays: []time.Duration{2 * time.Second, 3 * time.Second}}
 	f.store = &faultyStore{transactor: transactor{must(memstore.New(memstore.Options{}))}}
 	f.options = consumer.Options{Group: "billing", Key: key.Keys(), Logger: slog.New(slog.NewTextHandler(f, nil))}
 	return f
@@ -124,10 +124,10 @@ func (f *tryFixture) Write(line []byte) (int, error) {
 func (f *tryFixture) start() (stop func()) {
 	var keyless atomic.Int64
 	c := must(consumer.New(consumer.Broker[delivery]{
-		Name: "test", OneTry: true, Decode: decodeDelivery, MaxRetryAfter: f.options.MaxDelay(f.pauses),
+		Name: "test", OneTry: true, Decode: decodeDelivery, MaxRetryAfter: f.options.MaxDelay(f.delays),
 		DefaultKey: key.Func(func(m *key.Message) (string, error) { return cmp.Or(m.ID, fmt.Sprint(keyless.Add(1))), nil }),
 		FitPolicy: func(p dedup.Policy) dedup.Policy {
-			p.MaxAttempts = cmp.Or(p.MaxAttempts, len(f.pauses)+1)
+			p.MaxAttempts = cmp.Or(p.MaxAttempts, len(f.delays)+1)
 			p.BusyWait = time.Second
 			return p.WithDefaults()
 		},
@@ -153,34 +153,34 @@ func (f *tryFixture) try(d delivery, h func(context.Context) error) (consumer.Ac
 	batch := f.consumer.NewRoutedBatch(route, []delivery{d})
 	defer f.consumer.Release(batch)
 	it := batch.Items[0]
-	action, pause := consumer.NewOneTry(f.consumer, f.pauses).Try(f.ctx, it)
-	return action, pause, it.Result.Err
+	action, delay := consumer.NewOneTry(f.consumer, f.delays).Try(f.ctx, it)
+	return action, delay, it.Result.Err
 }
 
-// tries delivers d once for each word of want, and returns the last error. A word is "ack", "dead", the pause before a
-// retry, or "wait" for a delivery that used no attempt and is retried after the shortest pause.
+// tries delivers d once for each word of want, and returns the last error. A word is "ack", "dead", the delay before a
+// retry, or "wait" for a delivery that used no attempt and is retried after the shortest delay.
 func (f *tryFixture) tries(d delivery, h func(context.Context) error, want string) (cause error) {
 	f.Helper()
 	var results []string
 	for range strings.FieldsSeq(want) {
-		action, pause, err := f.try(d, h)
+		action, delay, err := f.try(d, h)
 		switch {
 		case action == consumer.Acknowledge:
 			results = append(results, "ack")
 		case action == consumer.DeadLetter:
 			results = append(results, "dead")
 		case action == consumer.Retry:
-			results = append(results, pause.String())
-		case action == consumer.Wait && pause == consumer.RedeliveryDelay:
+			results = append(results, delay.String())
+		case action == consumer.Wait && delay == consumer.RedeliveryDelay:
 			results = append(results, "wait")
 		default:
-			results = append(results, fmt.Sprint(action, pause))
+			results = append(results, fmt.Sprint(action, delay))
 		}
 		if (action == consumer.Acknowledge) != (err == nil) {
 			f.Errorf("got the action %v with the error %v, want an error unless it acknowledges", action, err)
 		}
 		cause = err
-		time.Sleep(max(pause, time.Second))
+		time.Sleep(max(delay, time.Second))
 	}
 	if got := strings.Join(results, " "); got != want {
 		f.Errorf("got %q and %v, want %q", got, cause, want)
@@ -196,7 +196,7 @@ func (f *tryFixture) triesInBackground(d delivery, h func(context.Context) error
 	return ended
 }
 
-// failsInOutage checks that the broker's count of deliveries chooses the pauses while the store is down.
+// failsInOutage checks that the broker's count of deliveries chooses the delays while the store is down.
 func (f *tryFixture) failsInOutage() {
 	f.start()
 	f.store.claimFails.Store(true)
@@ -261,14 +261,14 @@ func TestTry(t *testing.T) {
 			}
 			f.wantOutcomes("failed failed dead-letter")
 		},
-		"MaxAttempts repeats the last pause, and RetryAfter raises one": func(f *tryFixture) {
+		"MaxAttempts repeats the last delay, and RetryAfter raises one": func(f *tryFixture) {
 			f.options.Policy.MaxAttempts = 5
 			f.start()
 			f.want(f.tries(order, returns(dedup.RetryAfter(errTry, 9*time.Second)), "9s"), errTry)
 			f.want(f.tries(order, func(context.Context) error { panic(errTry) }, "3s 3s 3s dead"), errTry)
 		},
-		"without pauses, a retry comes after the shortest pause": func(f *tryFixture) {
-			f.pauses = nil
+		"without delays, a retry comes after the shortest delay": func(f *tryFixture) {
+			f.delays = nil
 			f.options.Policy.MaxAttempts = 2
 			f.start()
 			f.want(f.tries(order, fails, "1s dead"), errTry)
@@ -295,7 +295,7 @@ func TestTry(t *testing.T) {
 			for _, want := range []consumer.Action{consumer.Wait, consumer.DeadLetter} {
 				f.store.claimFails.Store(false)
 				f.store.failsAfterDeadLetter.Store(want == consumer.Wait)
-				if got, _ := consumer.NewOneTry(f.consumer, f.pauses).Try(f.ctx, it); got != want {
+				if got, _ := consumer.NewOneTry(f.consumer, f.delays).Try(f.ctx, it); got != want {
 					f.Errorf("got the action %v, want %v", got, want)
 				}
 			}
@@ -370,7 +370,7 @@ func TestTry(t *testing.T) {
 			f.want(f.tries(order, fails, "2s 3s"), errTry)
 		},
 		"a dead letter that cannot be recorded is redelivered": func(f *tryFixture) {
-			f.pauses = nil
+			f.delays = nil
 			f.start()
 			f.store.settleFails.Store(true)
 			f.wantText(f.tries(order, fails, "wait"), "update the attempt count")

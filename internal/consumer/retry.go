@@ -48,7 +48,7 @@ func NextAction(
 	case r.Outcome == dedup.Deferred && dedup.IsNotStarted(r.Err):
 		return Wait, max(notStartedDelay(notStarted), RequestedDelay(r))
 	case interrupted, !countsAsFailure && r.Attempt > 0: // The handler or the Verifier may have been called.
-		return Wait, max(retry.FailurePause, RequestedDelay(r))
+		return Wait, max(retry.FailureDelay, RequestedDelay(r))
 	case !countsAsFailure:
 		return Wait, max(min(r.RetryAfter, longDelay), shortDelay, RequestedDelay(r))
 	case dedup.IsNotStarted(r.Err) && RequestedDelay(r) == 0 && !r.Shadow && !r.Unprotected:
@@ -65,7 +65,7 @@ func NextAction(
 // notStartedDelay counts a delivery that has returned [dedup.NotStarted], and returns the delay that follows it.
 func notStartedDelay(count *int) time.Duration {
 	*count++
-	return retry.Backoff(*count-1, retry.FailurePause, maxNotStartedDelay)
+	return retry.Backoff(*count-1, retry.FailureDelay, maxNotStartedDelay)
 }
 
 // RequestedDelay returns the capped delay that a handler requested with [dedup.RetryAfter], or 0. The delay also

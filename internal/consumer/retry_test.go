@@ -22,10 +22,10 @@ func TestNextActionKeepsARequestedDelay(t *testing.T) {
 		interrupted   bool
 		before, after int // retries
 		action        consumer.Action
-		pause         time.Duration
+		delay         time.Duration
 	}{
-		"longer than the pause":  {failed(5 * m), false, 0, 1, consumer.Retry, 5 * m},
-		"shorter than the pause": {failed(time.Second), false, 0, 1, consumer.Retry, m},
+		"longer than the delay":  {failed(5 * m), false, 0, 1, consumer.Retry, 5 * m},
+		"shorter than the delay": {failed(time.Second), false, 0, 1, consumer.Retry, m},
 		"no retry is left":       {failed(5 * m), false, 1, 1, consumer.DeadLetter, 0},
 		"in an outage":           {failed(5 * m), true, 1, 1, consumer.Wait, 5 * m},
 		"not started": {
@@ -49,14 +49,14 @@ func TestNextActionKeepsARequestedDelay(t *testing.T) {
 		},
 	} {
 		retries := c.before
-		action, pause := consumer.NextAction(&c.result, c.interrupted, []time.Duration{m}, &retries, new(int))
-		if action != c.action || pause != c.pause || retries != c.after {
-			t.Errorf("%s: got action %d, %v and %d retries, want %d, %v and %d", name, action, pause, retries, c.action, c.pause, c.after)
+		action, delay := consumer.NextAction(&c.result, c.interrupted, []time.Duration{m}, &retries, new(int))
+		if action != c.action || delay != c.delay || retries != c.after {
+			t.Errorf("%s: got action %d, %v and %d retries, want %d, %v and %d", name, action, delay, retries, c.action, c.delay, c.after)
 		}
 	}
 }
 
-func TestThePauseAfterNotStartedDoublesUpTo30Seconds(t *testing.T) {
+func TestTheDelayAfterNotStartedDoublesUpTo30Seconds(t *testing.T) {
 	refused := dedup.NotStarted(errors.New("refused"))
 	for name, next := range map[string]func(run int, count *int) (dedup.Result, *int){
 		"in place": func(_ int, count *int) (dedup.Result, *int) {
@@ -76,7 +76,7 @@ func TestThePauseAfterNotStartedDoublesUpTo30Seconds(t *testing.T) {
 	}
 }
 
-func TestTheLongestPauseLetsNoRecordExpire(t *testing.T) {
+func TestTheLongestDelayLetsNoRecordExpire(t *testing.T) {
 	const (
 		m = time.Minute
 		h = time.Hour
@@ -84,20 +84,20 @@ func TestTheLongestPauseLetsNoRecordExpire(t *testing.T) {
 	usual := settings.KafkaRetries()
 	for name, c := range map[string]struct {
 		options consumer.Options
-		pauses  []time.Duration
+		delays  []time.Duration
 		want    time.Duration
 	}{
-		"the defaults":             {pauses: usual, want: 2 * h},
+		"the defaults":             {delays: usual, want: 2 * h},
 		"no retries":               {want: 2 * h},
-		"a longer pause":           {pauses: []time.Duration{m, 6 * h}, want: 6 * h},
-		"100 retries":              {pauses: make([]time.Duration, 100), want: 10 * m},
+		"a longer delay":           {delays: []time.Duration{m, 6 * h}, want: 6 * h},
+		"100 retries":              {delays: make([]time.Duration, 100), want: 10 * m},
 		"a short Retention":        {consumer.Options{Policy: dedup.Policy{Retention: h}}, usual, 7 * m},
 		"a short AttemptRetention": {consumer.Options{Policy: dedup.Policy{AttemptRetention: h}}, usual, 30 * m},
 		"a short one in any topic": {
 			consumer.Options{Topics: []key.Topic{{}, {Policy: dedup.Policy{Retention: 9 * h}}}}, usual, h,
 		},
 	} {
-		if got := c.options.MaxDelay(c.pauses); got != c.want {
+		if got := c.options.MaxDelay(c.delays); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}

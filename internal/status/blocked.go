@@ -36,7 +36,7 @@ type BlockedMessage struct {
 	Why       string        `json:"why"`
 	Error     string        `json:"error,omitempty"` // the class of its latest error
 	Age       time.Duration `json:"age"`             // since its first delivery in this process
-	Pause     time.Duration `json:"pause,omitempty"` // until its next delivery
+	Delay     time.Duration `json:"pause,omitempty"` // until its next delivery
 
 	Alone    bool          `json:"alone,omitempty"`     // no later message is waiting for it, so it blocks nothing
 	AloneFor time.Duration `json:"alone_for,omitempty"` // the part of Age before a later message started waiting

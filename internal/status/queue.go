@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	maxQueued = 10_000           // entries in one section
-	sendSize  = 100              // entries in one store call; few enough for a slow store to save them in time
-	sendPause = 30 * time.Second // how long sendUnlessPaused leaves the store alone after a failure
+	maxQueued   = 10_000           // entries in one section
+	sendSize    = 100              // entries in one store call; few enough for a slow store to save them in time
+	sendBackoff = 30 * time.Second // how long sendUnlessBackingOff leaves the store alone after a failure
 )
 
 // section is a part of the queue. Each has its own limit and is sent separately, so that one section's entries cannot
@@ -91,18 +91,19 @@ func (q *queue) len(s section) int {
 	return len(q.entries[s])
 }
 
-// sendUnlessPaused is like send, but is a no-op shortly after a failure, so that an outage does not block every caller.
-func (q *queue) sendUnlessPaused(ctx context.Context, s section) error {
-	if q.paused(s) {
+// sendUnlessBackingOff is like send, but is a no-op shortly after a failure, so that an outage does not block every
+// caller.
+func (q *queue) sendUnlessBackingOff(ctx context.Context, s section) error {
+	if q.isBackingOff(s) {
 		return nil
 	}
 	return q.send(ctx, s)
 }
 
-func (q *queue) paused(s section) bool {
+func (q *queue) isBackingOff(s section) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return time.Since(q.failed[s]) < sendPause
+	return time.Since(q.failed[s]) < sendBackoff
 }
 
 // send saves the entries of a section in the order of their groups. After an error, the next call saves the rest.

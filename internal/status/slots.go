@@ -24,8 +24,8 @@ const (
 
 	// A writer checks whether the key of a retrying message is done after a tenth of the time since its last failure,
 	// within these limits.
-	minCheckPause = 10 * time.Second
-	maxCheckPause = 5 * time.Minute
+	minCheckInterval = 10 * time.Second
+	maxCheckInterval = 5 * time.Minute
 )
 
 // slots decides where in the store's metadata one process saves each dead letter and each retrying message, and queues
@@ -128,8 +128,8 @@ func (s *slots) addRetrying(e Failure, retention time.Duration) {
 // due returns copies of the retrying messages whose keys are due to be checked in the store.
 func (s *slots) due() (entries []Failure) {
 	for _, r := range s.retrying {
-		pause := min(max(time.Since(r.LastFailed)/10, minCheckPause), maxCheckPause)
-		if time.Since(r.checked) >= pause {
+		interval := min(max(time.Since(r.LastFailed)/10, minCheckInterval), maxCheckInterval)
+		if time.Since(r.checked) >= interval {
 			entries = append(entries, r.Failure)
 		}
 	}

@@ -193,7 +193,7 @@ func resolveDone(ctx context.Context, s store.Store, entries []Failure) error {
 func (w *Writer) Resolve(ctx context.Context) (open int, _ error) {
 	application := w.Application()
 	count := store.Metadata{Group: applicationGroup(application), Name: "open", Text: "-1", Retention: day}
-	pause := store.Metadata{Group: count.Group, Name: "pause", Text: "-", Retention: time.Minute}
+	delay := store.Metadata{Group: count.Group, Name: "pause", Text: "-", Retention: time.Minute}
 	entries, err := get(ctx, w.store, count.Group)
 	if err != nil {
 		return 0, err
@@ -204,11 +204,11 @@ func (w *Writer) Resolve(ctx context.Context) (open int, _ error) {
 	}
 	w.restoreSettings(shared)
 	saved := shared[count.Name]
-	if _, paused := shared[pause.Name]; paused {
+	if _, delayed := shared[delay.Name]; delayed {
 		return strconv.Atoi(cmp.Or(saved.Text, count.Text))
 	}
-	// The pause starts now, so that other processes do not join a slow count, or repeat a failed one immediately.
-	if err := put(ctx, w.store, []store.Metadata{pause}); err != nil {
+	// The delay starts now, so that other processes do not join a slow count, or repeat a failed one immediately.
+	if err := put(ctx, w.store, []store.Metadata{delay}); err != nil {
 		return 0, err
 	}
 	start := time.Now()
@@ -220,9 +220,9 @@ func (w *Writer) Resolve(ctx context.Context) (open int, _ error) {
 	if count.Text != saved.Text || saved.Age >= refreshEvery {
 		changes = append(changes, count)
 	}
-	if longer := min(50*time.Since(start), maxCountPause); longer > pause.Retention {
-		pause.Retention = longer
-		changes = append(changes, pause)
+	if longer := min(50*time.Since(start), maxCountDelay); longer > delay.Retention {
+		delay.Retention = longer
+		changes = append(changes, delay)
 	}
 	if err := put(ctx, w.store, changes); err != nil {
 		return 0, err
@@ -231,8 +231,8 @@ func (w *Writer) Resolve(ctx context.Context) (open int, _ error) {
 	return open, nil
 }
 
-// maxCountPause keeps a count that has waited for a stalled store from hiding new dead letters for long.
-const maxCountPause = 10 * time.Minute
+// maxCountDelay keeps a count that has waited for a stalled store from hiding new dead letters for long.
+const maxCountDelay = 10 * time.Minute
 
 // reviewBatch is how many messages a consumer holds in memory while it counts.
 const reviewBatch = 5000

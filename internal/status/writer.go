@@ -137,7 +137,7 @@ func (w *Writer) Dismiss(id FailureID, reason string) {
 // errors the same way as SaveDead.
 func (w *Writer) SaveReplaced(ctx context.Context, id FailureID, reason string) error {
 	w.queue.add(inventorySection, notesOf(id, Dismissed, reason, NoteRetention)[0])
-	return w.queue.sendUnlessPaused(ctx, inventorySection)
+	return w.queue.sendUnlessBackingOff(ctx, inventorySection)
 }
 
 // AddDead queues a dead letter's entry. Zero times default to the current time.
@@ -152,20 +152,20 @@ func (w *Writer) AddDead(e Failure) {
 // dismissed dead letter that is only being redelivered.
 func (w *Writer) SaveDead(ctx context.Context, e Failure) error {
 	entries := []Failure{e}
-	if !w.queue.paused(inventorySection) {
+	if !w.queue.isBackingOff(inventorySection) {
 		_ = findDismissed(ctx, w.store, entries) // When in doubt, the dead letter is listed.
 	}
 	if entries[0].State == Dismissed {
 		return nil
 	}
 	w.AddDead(e)
-	return w.queue.sendUnlessPaused(ctx, inventorySection)
+	return w.queue.sendUnlessBackingOff(ctx, inventorySection)
 }
 
 // SaveTopicEntries saves resets and history entries immediately. It handles errors the same way as SaveDead.
 func (w *Writer) SaveTopicEntries(ctx context.Context, entries ...store.Metadata) error {
 	w.queue.add(topicSection, entries...)
-	return w.queue.sendUnlessPaused(ctx, topicSection)
+	return w.queue.sendUnlessBackingOff(ctx, topicSection)
 }
 
 // SendReport queues the [Report] if it has changed, and the [Process] if it has changed or is five seconds old.

@@ -81,7 +81,7 @@ func (f operator) wantMarkDoneRejected() {
 
 func TestABlockedQueue(t *testing.T) {
 	for name, test := range map[string]func(operator){
-		"a pause of an hour ends, a rewind runs nothing, and a resend keeps the steps": func(f operator) {
+		"a delay of an hour ends, a rewind runs nothing, and a resend keeps the steps": func(f operator) {
 			f.start()
 			paid := 0
 			pay := func(ctx context.Context) error {
@@ -92,7 +92,7 @@ func TestABlockedQueue(t *testing.T) {
 			f.handle(f.Context(), blocker, func(ctx context.Context) error { return errors.Join(pay(ctx), inAnHour(ctx)) })
 			q := f.wantBlocked(status.WhyFails)
 			if !q.Since.Equal(start) || !q.NextTry.Equal(start.Add(time.Hour)) || q.Key != blockerKey.String() {
-				f.Errorf("got %+v, want the key, and a pause of an hour from %v", q, start)
+				f.Errorf("got %+v, want the key, and a delay of an hour from %v", q, start)
 			}
 			f.unblock(q, "[dead]")
 			f.wantCounts(1, 1)
@@ -114,7 +114,7 @@ func TestABlockedQueue(t *testing.T) {
 			f.unblock(q, "[dead]")
 			f.wantCounts(0, 1)
 		},
-		"mark-done ends a pause that has just started": func(f operator) {
+		"mark-done ends a delay that has just started": func(f operator) {
 			f.start()
 			f.blocked()
 			synctest.Wait()

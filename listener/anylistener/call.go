@@ -144,6 +144,6 @@ func (l *Listener) deliver(ctx context.Context, c *call) (consumer.Action, time.
 	if c.txHandler != nil {
 		it.Delivery.Tx = c.run
 	}
-	action, pause := l.process(delivery, batch)
-	return action, pause, it.Result.Err
+	action, delay := l.process(delivery, batch)
+	return action, delay, it.Result.Err
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
-// deadLetterPause is the pause before the DeadLetterFunc is called again after a failure.
-const deadLetterPause = time.Second
+// deadLetterDelay is the delay before the DeadLetterFunc is called again after a failure.
+const deadLetterDelay = time.Second
 
 // Handle runs handler unless the message is a duplicate. It returns nil when the message is safe to acknowledge, either
 // because its key is recorded as done or because the [DeadLetterFunc] accepted it.
@@ -54,10 +54,10 @@ func (l *Listener) retry(ctx context.Context, c *call) error {
 // deliverUntilFinished returns nil when the message is done or the DeadLetterFunc has accepted it.
 func (l *Listener) deliverUntilFinished(ctx context.Context, c *call) error {
 	c.original = c.message.clone()
-	for pause := time.Duration(0); c.pause(ctx, pause); {
+	for delay := time.Duration(0); c.wait(ctx, delay); {
 		var action consumer.Action
 		var cause error
-		action, pause, cause = l.deliver(ctx, c)
+		action, delay, cause = l.deliver(ctx, c)
 		if action == consumer.Acknowledge {
 			return nil
 		}
@@ -76,7 +76,7 @@ func (l *Listener) deliverUntilFinished(ctx context.Context, c *call) error {
 }
 
 // process waits while the topic is paused, passes a message to the engine once, and counts the retries in memory. It
-// returns what to do next, and after which pause.
+// returns what to do next, and after which delay.
 func (l *Listener) process(ctx context.Context, batch *consumer.Batch[*call]) (consumer.Action, time.Duration) {
 	it := batch.Items[0]
 	c := it.Source
@@ -93,7 +93,7 @@ func (l *Listener) process(ctx context.Context, batch *consumer.Batch[*call]) (c
 		}
 	}
 	interrupted := l.consumer.Interrupted(ctx, it)
-	action, pause := consumer.NextAction(&it.Result, interrupted, l.options.Retries, &c.retries, &c.notStarted)
+	action, delay := consumer.NextAction(&it.Result, interrupted, l.options.Retries, &c.retries, &c.notStarted)
 	if action == consumer.Acknowledge || action == consumer.DeadLetter {
 		l.closeOriginal(it)
 	}
@@ -101,16 +101,16 @@ func (l *Listener) process(ctx context.Context, batch *consumer.Batch[*call]) (c
 		c.deadEvent = l.consumer.TakeDeadEvent(it)
 		l.consumer.Guard.MarkDead(ctx, l.consumer.Rules.DeadDelivery(it), it.Result)
 	}
-	return action, pause
+	return action, delay
 }
 
-// pause waits for d, or until an operator ends the pause. It returns false if ctx has ended.
-func (c *call) pause(ctx context.Context, d time.Duration) bool {
+// wait waits for d, or until an operator ends the delay. It returns false if ctx has ended.
+func (c *call) wait(ctx context.Context, d time.Duration) bool {
 	if d > 0 {
-		pausing, wake := context.WithCancel(ctx)
+		waiting, wake := context.WithCancel(ctx)
 		defer wake()
-		c.head.Pause(d, wake)
-		sleep.For(pausing, d)
+		c.head.StartDelay(d, wake)
+		sleep.For(waiting, d)
 	}
 	return ctx.Err() == nil
 }
@@ -124,7 +124,7 @@ func (l *Listener) deadLetter(ctx context.Context, m Message, cause error) error
 			"consumerGroup", l.consumer.Rules.Options.Group, "topic", m.Topic, "msgId", m.ID, errortext.Attr("error", err))
 	}
 	for err != nil {
-		if !sleep.For(ctx, deadLetterPause) {
+		if !sleep.For(ctx, deadLetterDelay) {
 			return context.Cause(ctx)
 		}
 		err = l.callDeadLetter(ctx, m, cause)

@@ -228,7 +228,7 @@ func takes(d time.Duration) func(context.Context) error {
 
 func TestHandle(t *testing.T) {
 	for name, test := range map[string]func(*fixture){
-		"a failure runs again after each pause and then becomes a dead letter": func(f *fixture) {
+		"a failure runs again after each delay and then becomes a dead letter": func(f *fixture) {
 			f.start()
 			start := time.Now()
 			f.want(<-f.handle(f.Context(), order("A"), returns(errTry)), nil)
@@ -355,9 +355,9 @@ func TestHandle(t *testing.T) {
 			f.want(<-f.handle(f.Context(), m, returns(nil)), nil)
 			f.wantCounts(1, 0)
 		},
-		"RetryAfter lengthens the pauses up to its cap, which lets no step expire": func(f *fixture) {
-			pause := tier.Pick(10*time.Minute, time.Hour, time.Hour)
-			f.options.Policy.Retention = 3 * pause
+		"RetryAfter lengthens the delays up to its cap, which lets no step expire": func(f *fixture) {
+			delay := tier.Pick(10*time.Minute, time.Hour, time.Hour)
+			f.options.Policy.Retention = 3 * delay
 			f.start()
 			start := time.Now()
 			locks := 0
@@ -366,8 +366,8 @@ func TestHandle(t *testing.T) {
 				return errors.Join(err, dedup.RetryAfter(errTry, 99*time.Hour))
 			}), nil)
 			f.wantCounts(3, 1)
-			if got := time.Since(start).Round(time.Second); got != 2*pause || locks != 1 {
-				f.Errorf("it took %v and ran its step %d times, want two pauses of %v and once", got, locks, pause)
+			if got := time.Since(start).Round(time.Second); got != 2*delay || locks != 1 {
+				f.Errorf("it took %v and ran its step %d times, want two delays of %v and once", got, locks, delay)
 			}
 		},
 		"a permanent error is not retried, and a message without an ID can be sent again": func(f *fixture) {
@@ -477,7 +477,7 @@ func TestHandle(t *testing.T) {
 			f.want(<-handled, dedup.ErrDraining)
 			f.wantOutcomes("failed failed dead-letter failed")
 		},
-		"the end of the context stops pauses and waits, but not a running handler": func(f *fixture) {
+		"the end of the context stops delays and waits, but not a running handler": func(f *fixture) {
 			f.options.Policy.BusyWait = 5 * time.Minute
 			f.start()
 			ctx, cancel := context.WithTimeout(f.Context(), 10*time.Second)

@@ -87,20 +87,20 @@ func (d *delivery) finish(hasWorker bool) {
 			defer d.consumer.Release(batch)
 			it = batch.Items[0]
 		}
-		action, pause := d.process(it)
+		action, delay := d.process(it)
 		if !it.Paused {
 			<-d.workers.slots
-			d.settle(action, pause)
+			d.settle(action, delay)
 			<-d.unsettled
 			return
 		}
 		hasWorker = d.awaitResume(it)
 	}
-	pause := consumer.RedeliveryDelay
+	delay := consumer.RedeliveryDelay
 	if it != nil {
-		pause = max(pause, consumer.RequestedDelay(&it.Result))
+		delay = max(delay, consumer.RequestedDelay(&it.Result))
 	}
-	d.settle(consumer.Wait, pause)
+	d.settle(consumer.Wait, delay)
 }
 
 // freeWorker undoes awaitWorker.
@@ -167,17 +167,17 @@ func (d *delivery) newBatch() *consumer.Batch[*delivery] {
 func (d *delivery) process(it *consumer.Item[*delivery]) (consumer.Action, time.Duration) {
 	warned := false
 	for {
-		action, pause := d.try(it)
+		action, delay := d.try(it)
 		if it.Paused {
-			return action, pause
+			return action, delay
 		}
 		r := &it.Result
 		busy := action == consumer.Wait && r.Outcome == dedup.Deferred && errors.Is(r.Err, dedup.ErrBusy) && !r.Unrecorded
 		if attempt := max(d.message.DeliveryAttempt, 1); busy && 2*attempt < d.settings.deliveries {
-			return action, max(pause, d.busyPause(attempt, r.RetryAfter))
+			return action, max(delay, d.busyDelay(attempt, r.RetryAfter))
 		}
-		if action != consumer.Wait || d.overdue.Load() || !sleep.For(d.stopping, pause) {
-			return action, pause
+		if action != consumer.Wait || d.overdue.Load() || !sleep.For(d.stopping, delay) {
+			return action, delay
 		}
 		if busy && !warned {
 			warned = true
@@ -187,12 +187,12 @@ func (d *delivery) process(it *consumer.Item[*delivery]) (consumer.Action, time.
 	}
 }
 
-// busyPause returns how long the broker hides a message whose key is busy. The group's pauses grow, so that the message
-// outlasts a long run even if each delivery counts. It never exceeds both that pause and Options.Invisible, because the
+// busyDelay returns how long the broker hides a message whose key is busy. The group's delays grow, so that the message
+// outlasts a long run even if each delivery counts. It never exceeds both that delay and Options.Invisible, because the
 // key's record could expire in a longer one. attempt counts from 1.
-func (d *delivery) busyPause(attempt int, leaseLeft time.Duration) time.Duration {
-	retry := min(attempt, len(d.settings.pauses)) - 1
-	return max(d.settings.pauses[retry], min(leaseLeft, d.options.Invisible))
+func (d *delivery) busyDelay(attempt int, leaseLeft time.Duration) time.Duration {
+	retry := min(attempt, len(d.settings.delays)) - 1
+	return max(d.settings.delays[retry], min(leaseLeft, d.options.Invisible))
 }
 
 func (d *delivery) try(it *consumer.Item[*delivery]) (consumer.Action, time.Duration) {
@@ -217,7 +217,7 @@ func (d *delivery) renew() {
 	}
 	d.skippedRenewal = d.waiting && d.workers.checkAllHung() && !d.last
 	if d.skippedRenewal {
-		d.renewal.Reset(failurePause)
+		d.renewal.Reset(failureDelay)
 		return
 	}
 	err := d.hide(d.options.Invisible, false)
@@ -225,7 +225,7 @@ func (d *delivery) renew() {
 	case err == nil:
 		d.renewal.Reset(d.options.Invisible / 3)
 	case d.canRepeat():
-		d.renewal.Reset(failurePause)
+		d.renewal.Reset(failureDelay)
 	default:
 		d.warn("could not extend the invisible time, so the message will be redelivered and use up a retry", err)
 	}
@@ -233,7 +233,7 @@ func (d *delivery) renew() {
 
 // settle tells the broker what to do with the message. If that fails, the broker delivers it again, and its record then
 // leads to the same result.
-func (d *delivery) settle(action consumer.Action, pause time.Duration) {
+func (d *delivery) settle(action consumer.Action, delay time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.settled = true
@@ -241,26 +241,26 @@ func (d *delivery) settle(action consumer.Action, pause time.Duration) {
 	if d.isAbandoned() {
 		return
 	}
-	err := d.send(action, pause)
-	for err != nil && d.canRepeat() && sleep.For(d.closing, failurePause) {
-		err = d.send(action, pause)
+	err := d.send(action, delay)
+	for err != nil && d.canRepeat() && sleep.For(d.closing, failureDelay) {
+		err = d.send(action, delay)
 	}
 	if err != nil {
 		d.warn("the broker did not accept a message's result, so the message will be redelivered", err)
 	}
 }
 
-func (d *delivery) send(action consumer.Action, pause time.Duration) error {
+func (d *delivery) send(action consumer.Action, delay time.Duration) error {
 	switch action {
 	case consumer.Acknowledge:
 		return d.acknowledge()
 	case consumer.DeadLetter:
 		return d.deadLetter()
 	case consumer.Retry:
-		return d.hide(pause, false)
+		return d.hide(delay, false)
 	case consumer.Wait:
 	}
-	return d.hide(pause, true)
+	return d.hide(delay, true)
 }
 
 // canRepeat reports whether a failed request about the message may succeed if it is sent again. The error is no help,

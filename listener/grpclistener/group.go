@@ -15,8 +15,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
-// maxPauses bounds the list of pauses of a group that allows very many retries. The last pause is repeated.
-const maxPauses = 64
+// maxDelays bounds the list of delays of a group that allows very many retries. The last delay is repeated.
+const maxDelays = 64
 
 var errOrderedGroup = errors.New("the consumer group is ordered, but this listener does not preserve order: " +
 	"use listener.NewDedupOrderlyListener, or a group without consumeMessageOrderly")
@@ -25,7 +25,7 @@ var errOrderedGroup = errors.New("the consumer group is ordered, but this listen
 type groupSettings struct {
 	// deliveries is how many times the proxy delivers a message. After that it silently dead-letters it.
 	deliveries int
-	pauses     []time.Duration // before each retry; the last one is repeated
+	delays     []time.Duration // before each retry; the last one is repeated
 }
 
 // readGroupSettings reads the proxy's response to a registration. It rejects a group that the listener cannot serve.
@@ -39,21 +39,21 @@ func readGroupSettings(response *pb.Settings) (groupSettings, error) {
 		return g, fmt.Errorf("the consumer group allows %d deliveries, so every message would be dead-lettered: "+
 			"set its retryMaxTimes to a number from 0 to %d", g.deliveries, math.MaxInt32-1)
 	}
-	for retry := range min(g.deliveries-1, maxPauses) {
-		pause := max(pauseBefore(retry, policy), consumer.RedeliveryDelay)
-		g.pauses = append(g.pauses, min(pause, maxInvisible))
+	for retry := range min(g.deliveries-1, maxDelays) {
+		delay := max(delayBefore(retry, policy), consumer.RedeliveryDelay)
+		g.delays = append(g.delays, min(delay, maxInvisible))
 	}
 	return g, nil
 }
 
-// pauseBefore returns the pause before a retry. Retries count from 0.
-func pauseBefore(retry int, policy *pb.RetryPolicy) time.Duration {
+// delayBefore returns the delay before a retry. Retries count from 0.
+func delayBefore(retry int, policy *pb.RetryPolicy) time.Duration {
 	if list := policy.GetCustomizedBackoff().GetNext(); len(list) > 0 {
 		return list[min(retry, len(list)-1)].AsDuration()
 	}
 	backoff := policy.GetExponentialBackoff()
-	pause := float64(backoff.GetInitial().AsDuration()) * math.Pow(float64(backoff.GetMultiplier()), float64(retry))
-	return time.Duration(min(pause, float64(backoff.GetMax().AsDuration())))
+	delay := float64(backoff.GetInitial().AsDuration()) * math.Pow(float64(backoff.GetMultiplier()), float64(retry))
+	return time.Duration(min(delay, float64(backoff.GetMax().AsDuration())))
 }
 
 // fitPolicy fills in the defaults of p. BusyWait is 1 s, so that a duplicate waits for the running message and is
@@ -68,7 +68,7 @@ func (g groupSettings) fitPolicy(p dedup.Policy) dedup.Policy {
 
 // maxRetryAfter returns the cap for dedup.RetryAfter.
 func (g groupSettings) maxRetryAfter(o consumer.Options) time.Duration {
-	candidates := append(settings.RocketMQDelayLevels(), g.pauses...)
+	candidates := append(settings.RocketMQDelayLevels(), g.delays...)
 	return o.MaxRetryAfter(candidates, []time.Duration{0}, func(p dedup.Policy, raised []time.Duration) bool {
 		return len(checkRetentions(p, raised[0])) == 0
 	})
@@ -76,7 +76,7 @@ func (g groupSettings) maxRetryAfter(o consumer.Options) time.Duration {
 
 // validate reports each retention that can expire while the broker hides a message.
 func (g groupSettings) validate(o consumer.Options, invisible time.Duration) error {
-	longest := slices.Max(append([]time.Duration{invisible}, g.pauses...))
+	longest := slices.Max(append([]time.Duration{invisible}, g.delays...))
 	var errs []error
 	for where, p := range o.Policies {
 		for _, err := range checkRetentions(p.WithDefaults(), longest) {

@@ -13,10 +13,10 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 )
 
-func listed(deliveries int32, pauses ...time.Duration) *pb.RetryPolicy {
+func listed(deliveries int32, delays ...time.Duration) *pb.RetryPolicy {
 	list := new(pb.CustomizedBackoff)
-	for _, pause := range pauses {
-		list.Next = append(list.Next, durationpb.New(pause))
+	for _, delay := range delays {
+		list.Next = append(list.Next, durationpb.New(delay))
 	}
 	return &pb.RetryPolicy{MaxAttempts: deliveries, Strategy: &pb.RetryPolicy_CustomizedBackoff{CustomizedBackoff: list}}
 }
@@ -29,7 +29,7 @@ func exponential(deliveries int32, first, longest time.Duration, factor float32)
 	}}
 }
 
-func TestThePausesOfAGroup(t *testing.T) {
+func TestTheDelaysOfAGroup(t *testing.T) {
 	const s = time.Second
 	for name, c := range map[string]struct {
 		policy *pb.RetryPolicy
@@ -42,12 +42,12 @@ func TestThePausesOfAGroup(t *testing.T) {
 		"beyond a proxy's range": {listed(3, 0, 24*time.Hour), []time.Duration{s, 12 * time.Hour}},
 		"exponential":            {exponential(5, 2*s, 20*s, 3), []time.Duration{2 * s, 6 * s, 18 * s, 20 * s}},
 		"very many retries": {
-			exponential(math.MaxInt32, time.Hour, time.Hour, 1e9), slices.Repeat([]time.Duration{time.Hour}, maxPauses),
+			exponential(math.MaxInt32, time.Hour, time.Hour, 1e9), slices.Repeat([]time.Duration{time.Hour}, maxDelays),
 		},
 	} {
 		got, err := readGroupSettings(&pb.Settings{BackoffPolicy: c.policy})
-		if err != nil || got.deliveries != int(c.policy.MaxAttempts) || !slices.Equal(got.pauses, c.want) {
-			t.Errorf("%s: got %v and %v, want the pauses %v", name, got, err, c.want)
+		if err != nil || got.deliveries != int(c.policy.MaxAttempts) || !slices.Equal(got.delays, c.want) {
+			t.Errorf("%s: got %v and %v, want the delays %v", name, got, err, c.want)
 		}
 	}
 }
@@ -63,7 +63,7 @@ func TestAGroupThatCannotBeServedIsRejected(t *testing.T) {
 func TestTheRetentionsMustOutlastAHiddenMessage(t *testing.T) {
 	const enough = time.Hour + time.Minute
 	for _, c := range []struct {
-		pause, invisible, retention, attemptRetention time.Duration
+		delay, invisible, retention, attemptRetention time.Duration
 		want                                          string
 	}{
 		{time.Hour, time.Hour, enough, enough, ""},
@@ -73,7 +73,7 @@ func TestTheRetentionsMustOutlastAHiddenMessage(t *testing.T) {
 	} {
 		policy := dedup.Policy{Lease: time.Minute, Retention: c.retention, AttemptRetention: c.attemptRetention}
 		o := Options{Topics: []key.Topic{{Name: "orders", Policy: policy}}}.shared("billing")
-		g := groupSettings{deliveries: 2, pauses: []time.Duration{c.pause}}
+		g := groupSettings{deliveries: 2, delays: []time.Duration{c.delay}}
 		wantError(t, g.validate(o, c.invisible), c.want)
 		if got := g.maxRetryAfter(o); got+policy.Lease > min(c.retention, c.attemptRetention) || got < 30*time.Minute {
 			t.Errorf("%+v: RetryAfter may delay a message by %v, want the longest time that the retentions allow", c, got)

@@ -98,7 +98,7 @@ func (l *Listener) describe(s store.Store) grpcmsg.GroupFunc {
 
 // broker describes RocketMQ to the shared consumer.
 func (l *Listener) broker(g groupSettings) consumer.Broker[*delivery] {
-	hidden := append(slices.Clip(g.pauses), l.options.Invisible)
+	hidden := append(slices.Clip(g.delays), l.options.Invisible)
 	return consumer.Broker[*delivery]{
 		Name: name, Kind: status.RocketMQGRPC, DefaultKey: defaultKey, Decode: l.options.decode, CopyFields: copyFields,
 		FitPolicy: g.fitPolicy, MaxRetryAfter: g.maxRetryAfter(l.options.shared(l.group)), OneTry: true,

@@ -100,7 +100,7 @@ func (p *poller) pollUntilStopped(ctx context.Context) {
 			continue
 		}
 		if p.workers.checkAllHung() {
-			sleep.For(ctx, failurePause)
+			sleep.For(ctx, failureDelay)
 			continue
 		}
 		batch := min(p.options.Parallel, maxBatch)
@@ -112,7 +112,7 @@ func (p *poller) pollUntilStopped(ctx context.Context) {
 		p.report(err)
 		p.dispatch(messages)
 		if err != nil {
-			sleep.For(ctx, failurePause)
+			sleep.For(ctx, failureDelay)
 		}
 	}
 	if p.stopping.Err() == nil { // Its broker has left the route. After a stop, the problem stays in the gauge.

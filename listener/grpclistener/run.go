@@ -136,7 +136,7 @@ func (r *run) prepare(ctx context.Context) error {
 	}
 	r.consumer.Reconfigure(r.broker(r.settings), shared)
 	r.consumer.SetSelectors(func() map[string]status.Selector { return selectors })
-	r.tries = consumer.NewOneTry(r.consumer, r.settings.pauses)
+	r.tries = consumer.NewOneTry(r.consumer, r.settings.delays)
 	return nil
 }
 

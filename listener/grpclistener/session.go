@@ -24,7 +24,7 @@ import (
 
 const (
 	heartbeatInterval = 10 * time.Second
-	failurePause      = time.Second // before a failed request is sent again
+	failureDelay      = time.Second // before a failed request is sent again
 	leaveTimeout      = time.Second // for telling a proxy that the consumer has stopped
 )
 
@@ -177,7 +177,7 @@ func (s *session) stayRegistered(ctx context.Context) {
 	s.response = response
 	s.err = err
 	close(s.registered)
-	for sleep.For(ctx, failurePause) {
+	for sleep.For(ctx, failureDelay) {
 		if err == nil {
 			s.sendHeartbeats(ctx)
 			stream.close()

@@ -41,7 +41,7 @@ type action uint8
 
 const (
 	acknowledge  action = iota + 1
-	retryInPlace        // run it again in this process, after a pause
+	retryInPlace        // run it again in this process, after a delay
 	retryInTopic        // send it to the retry topic, to be retried after a delay
 	deadLetter          // send it to the dead-letter topic
 )
@@ -55,18 +55,18 @@ func (o *Options) nextAction(r *dedup.Result, it *item, interrupted bool) (actio
 	if errors.Is(r.Err, consumer.ErrNoHandler) { // Waiting for a process with a handler could hold the offset forever.
 		r = &dedup.Result{Outcome: dedup.Failed, Err: r.Err}
 	}
-	next, pause := consumer.NextAction(r, interrupted, o.Retries, &it.retries, &it.notStarted)
+	next, delay := consumer.NextAction(r, interrupted, o.Retries, &it.retries, &it.notStarted)
 	switch {
 	case next == consumer.Acknowledge:
 		return acknowledge, 0
 	case next == consumer.DeadLetter:
 		return deadLetter, 0
 	case o.Order != OrderNone:
-		return retryInPlace, pause
+		return retryInPlace, delay
 	case errors.Is(r.Err, dedup.ErrBusy) && r.Outcome == dedup.Deferred && !r.Unrecorded:
 		return retryInTopic, r.RetryAfter
 	case next == consumer.Retry:
-		return retryInTopic, pause
+		return retryInTopic, delay
 	}
-	return retryInPlace, pause
+	return retryInPlace, delay
 }

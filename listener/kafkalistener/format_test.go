@@ -29,9 +29,9 @@ func TestARetryIsReadInEveryVersion(t *testing.T) {
 	} {
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
 	}
-	o, retries, pause := parseRetry(r)
-	if o.Topic != "orders" || len(o.Headers) != 0 || retries != 2 || pause != 90*time.Second {
-		t.Errorf("got %s with %v, %d retries and %v, want orders without headers, 2 and 1m30s", o.Topic, o.Headers, retries, pause)
+	o, retries, delay := parseRetry(r)
+	if o.Topic != "orders" || len(o.Headers) != 0 || retries != 2 || delay != 90*time.Second {
+		t.Errorf("got %s with %v, %d retries and %v, want orders without headers, 2 and 1m30s", o.Topic, o.Headers, retries, delay)
 	}
 	const wantKey = "1@3@loyw3v28@ceb735be"
 	const wantNumber uint64 = 18416639604865890582

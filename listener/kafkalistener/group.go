@@ -32,7 +32,7 @@ func (b *groupBroker) CheckGroup(ctx context.Context, topic string, dryRun bool)
 		return err
 	}
 	for end := time.Now().Add(subscribeTimeout); waiting && time.Now().Before(end); {
-		if !sleep.For(ctx, requestPause) {
+		if !sleep.For(ctx, requestDelay) {
 			return ctx.Err()
 		}
 		waiting, err = b.checkMembers(ctx, topic)

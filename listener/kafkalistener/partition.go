@@ -37,7 +37,7 @@ type item struct {
 	tried   bool          // see consumer.Item.Tried
 	recheck bool          // see run.mustRecheck
 	retries int           // the number of retries so far
-	pause   time.Duration // the delay before the first run
+	delay   time.Duration // the delay before the first run
 
 	notStarted int // see consumer.NextAction
 

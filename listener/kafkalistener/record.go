@@ -100,8 +100,8 @@ func cloneRecord(r *kgo.Record) *kgo.Record {
 	return &c
 }
 
-func retryRecord(r *kgo.Record, group, topic string, retries int, pause time.Duration) *kgo.Record {
-	return forwardedRecord(r, group, topic, retries, kafkaheader.Pause, pause.String())
+func retryRecord(r *kgo.Record, group, topic string, retries int, delay time.Duration) *kgo.Record {
+	return forwardedRecord(r, group, topic, retries, kafkaheader.Delay, delay.String())
 }
 
 func deadLetterRecord(r *kgo.Record, group, topic string, retries int, cause string) *kgo.Record {
@@ -133,7 +133,7 @@ func splitHeaders(r *kgo.Record) (own []kgo.RecordHeader, added map[string]strin
 	for _, h := range r.Headers[first:] {
 		switch h.Key {
 		case kafkaheader.Topic, kafkaheader.Group, kafkaheader.Position, kafkaheader.Retries,
-			kafkaheader.Pause, kafkaheader.Error:
+			kafkaheader.Delay, kafkaheader.Error:
 			added[h.Key] = string(h.Value)
 		default:
 			own = append(own, h)
@@ -168,7 +168,7 @@ func original(r *kgo.Record) *kgo.Record {
 // parseRetry returns the original record, the retry count and the remaining delay of a record from the retry
 // topic. The delay does not start over after a restart, and clock skew cannot lengthen it. A dead letter that an
 // operator copied into the retry topic runs like one that was published to its topic again.
-func parseRetry(r *kgo.Record) (o *kgo.Record, retries int, pause time.Duration) {
+func parseRetry(r *kgo.Record) (o *kgo.Record, retries int, delay time.Duration) {
 	o = original(r)
 	_, added := splitHeaders(r)
 	if _, dead := added[kafkaheader.Error]; dead {
@@ -179,10 +179,10 @@ func parseRetry(r *kgo.Record) (o *kgo.Record, retries int, pause time.Duration)
 		return o, 0, 0
 	}
 	retries, _ = strconv.Atoi(added[kafkaheader.Retries]) // a malformed header counts as 0
-	pause, _ = time.ParseDuration(added[kafkaheader.Pause])
+	delay, _ = time.ParseDuration(added[kafkaheader.Delay])
 	// Kafka rounds timestamps down to a millisecond. Rounding up here keeps the retry from running early.
 	sent := r.Timestamp.Add(time.Millisecond)
-	return o, max(retries, 0), min(pause, time.Until(sent.Add(pause)))
+	return o, max(retries, 0), min(delay, time.Until(sent.Add(delay)))
 }
 
 // recordSize returns a record's approximate uncompressed size in bytes.

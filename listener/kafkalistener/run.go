@@ -139,7 +139,7 @@ func (r *run) newItem(raw *kgo.Record) *item {
 	it.record = cloneRecord(raw) // The original would keep the broker's whole response in memory.
 	it.size = memorySize(raw)
 	if raw.Topic == r.options.RetryTopic {
-		it.record, it.retries, it.pause = parseRetry(it.record)
+		it.record, it.retries, it.delay = parseRetry(it.record)
 		it.tried = true
 	}
 	it.recheck = r.mustRecheck(it.record.Topic, raw.Timestamp)
@@ -268,7 +268,7 @@ func (r *run) act(delivered *consumer.Item[*item], interrupted bool) {
 	it := delivered.Source
 	result := &delivered.Result
 	it.tried = delivered.Tried
-	next, pause := r.options.nextAction(result, it, interrupted)
+	next, delay := r.options.nextAction(result, it, interrupted)
 	if next != deadLetter {
 		delivered.Report(false)
 	}
@@ -279,9 +279,9 @@ func (r *run) act(delivered *consumer.Item[*item], interrupted bool) {
 	case acknowledge:
 		r.scheduler.finish(it)
 	case retryInPlace:
-		r.scheduler.retryAfter(it, pause)
+		r.scheduler.retryAfter(it, delay)
 	case retryInTopic:
-		go r.forward(it, retryRecord(it.record, r.group, r.options.RetryTopic, it.retries, pause), nil)
+		go r.forward(it, retryRecord(it.record, r.group, r.options.RetryTopic, it.retries, delay), nil)
 	case deadLetter:
 		it.head.Publishing()
 		go r.forwardDead(it, delivered.Delivery, *result, r.consumer.TakeDeadEvent(delivered))

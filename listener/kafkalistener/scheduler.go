@@ -163,9 +163,9 @@ func (s *scheduler) enqueue(it *item) {
 
 // start queues a record for the workers, after its retry delay if it has one.
 func (s *scheduler) start(it *item) {
-	if it.pause > 0 {
-		s.startAfter(it, it.pause)
-		it.pause = 0
+	if it.delay > 0 {
+		s.startAfter(it, it.delay)
+		it.delay = 0
 		return
 	}
 	s.ready.push(it)
@@ -173,7 +173,7 @@ func (s *scheduler) start(it *item) {
 }
 
 func (s *scheduler) startAfter(it *item, d time.Duration) {
-	endPause := func() {
+	endDelay := func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if it.timer != nil {
@@ -182,8 +182,8 @@ func (s *scheduler) startAfter(it *item, d time.Duration) {
 			s.start(it)
 		}
 	}
-	it.timer = time.AfterFunc(d, endPause)
-	it.head.Pause(d, endPause)
+	it.timer = time.AfterFunc(d, endDelay)
+	it.head.StartDelay(d, endDelay)
 }
 
 // maxReady is how many records may wait for a worker before polling stops. Partitions are not paused at this limit,
@@ -255,7 +255,7 @@ func (s *scheduler) popReady() *item {
 func (s *scheduler) successor(it *item) *item {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if it.next == nil || it.next.pause > 0 || s.running+s.ahead+s.ready.size() > s.parallel {
+	if it.next == nil || it.next.delay > 0 || s.running+s.ahead+s.ready.size() > s.parallel {
 		return nil
 	}
 	return it.next

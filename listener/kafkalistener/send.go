@@ -13,8 +13,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer"
 )
 
-// requestPause is the pause before a request to Kafka is repeated.
-const requestPause = time.Second
+// requestDelay is the delay before a request to Kafka is repeated.
+const requestDelay = time.Second
 
 // forward sends a retry or a dead letter until Kafka accepts it, and then lets the original's offset be committed.
 // It gives up only when the partition is revoked, so a failed send does not cause the handler to run again.
@@ -32,7 +32,7 @@ func (r *run) forward(it *item, c *kgo.Record, event *consumer.DeadEvent) {
 			"error", err)
 	}
 	for released := false; err != nil && !released; {
-		time.Sleep(requestPause)
+		time.Sleep(requestDelay)
 		lock := r.sendLockAfter(err)
 		lock.Lock()
 		released = r.scheduler.released(p)

@@ -43,7 +43,7 @@ type Transform struct {
 const (
 	transformRecords = 500         // the most records in one transaction
 	transformTime    = time.Second // after this time a transaction accepts no more records, so that it cannot time out
-	transformPause   = time.Second // the delay after a failed transaction
+	transformDelay   = time.Second // the delay after a failed transaction
 
 	// transformStopTime limits a stop. It is the client's default transaction timeout, after which Kafka aborts anyway.
 	transformStopTime = 40 * time.Second
@@ -118,7 +118,7 @@ func (t Transform) transact(ctx context.Context, s *session, tx *kgo.GroupTransa
 	if err == nil && failed != nil && ctx.Err() == nil {
 		t.Logger.Warn("dedup: a transform failed and will be retried", "consumerGroup", t.Group,
 			errortext.Attr("error", failed))
-		sleep.For(ctx, transformPause)
+		sleep.For(ctx, transformDelay)
 	}
 	return err // if a rebalance has aborted the transaction, the records are redelivered
 }

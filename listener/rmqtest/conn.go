@@ -12,7 +12,7 @@ import (
 
 const (
 	writeTimeout = 5 * time.Second // how long a client may leave a frame unread
-	acceptPause  = 10 * time.Millisecond
+	acceptDelay  = 10 * time.Millisecond
 )
 
 type conn struct {
@@ -32,7 +32,7 @@ func (b *Broker) accept() {
 			return
 		}
 		if err != nil {
-			time.Sleep(acceptPause) // for example when the process is out of file descriptors
+			time.Sleep(acceptDelay) // for example when the process is out of file descriptors
 			continue
 		}
 		c := &conn{Conn: raw, ended: make(chan struct{})}

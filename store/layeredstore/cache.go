@@ -139,8 +139,8 @@ func (r *cache) bypassed() bool { return int64(time.Since(r.start)) < r.bypassUn
 func (r *cache) backOff() {
 	until := r.bypassUntil.Load()
 	if now := int64(time.Since(r.start)); now >= until { // otherwise another failure has started a bypass already
-		pause := retry.Backoff(int(r.bypasses.Load()), minBypass, maxBypass)
-		if r.bypassUntil.CompareAndSwap(until, now+int64(pause)) {
+		delay := retry.Backoff(int(r.bypasses.Load()), minBypass, maxBypass)
+		if r.bypassUntil.CompareAndSwap(until, now+int64(delay)) {
 			r.bypasses.Add(1)
 		}
 	}

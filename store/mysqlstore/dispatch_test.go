@@ -46,7 +46,7 @@ func TestADeadlineEndsTheRetries(t *testing.T) {
 			wantFailure(t, f.claim(within(t, 0), keys), notApplied(context.DeadlineExceeded))
 			f.wantSent("", 0)
 		})
-		onFake(t, "in the pause", script{sqlInsert: {errBusyServer}}, func(t *testing.T, f *fakeServer) {
+		onFake(t, "in the delay", script{sqlInsert: {errBusyServer}}, func(t *testing.T, f *fakeServer) {
 			wantFailure(t, f.claim(within(t, time.Millisecond/2), keys), notApplied(errBusyServer))
 			f.wantSent(sqlInsert, 1)
 		})

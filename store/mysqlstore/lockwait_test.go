@@ -168,16 +168,16 @@ func TestAConnectorRestoresTheTimeoutsOfAnIdleConnection(t *testing.T) {
 	const shorten = sqlSet + " = 1, lock_wait_timeout = 1, wait_timeout = 10"
 	const restore = sqlSet + " = 50, lock_wait_timeout = 31536000, wait_timeout = 28800"
 	for name, c := range map[string]struct {
-		pause time.Duration
-		want  int
+		idle time.Duration
+		want int
 	}{
 		"once after a series of calls": {3 * time.Second, 1},
-		"in each long pause":           {4 * time.Second, 20},
+		"in each long delay":           {4 * time.Second, 20},
 	} {
 		onFake(t, name, script{sqlSet: {0}}, func(t *testing.T, f *fakeServer) {
 			for range 20 {
 				wantFailure(t, operations(t.Context(), f.s, request(newKey(), store.NewOwner()))["renew"](), failure{})
-				time.Sleep(c.pause)
+				time.Sleep(c.idle)
 			}
 			time.Sleep(time.Second)
 			f.wantSent(shorten, c.want)

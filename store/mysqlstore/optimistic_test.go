@@ -37,27 +37,27 @@ func TestLocksLeaveABoundedNumberOfSessions(t *testing.T) {
 	const backup = "FLUSH TABLES WITH READ LOCK"
 	for name, c := range map[string]struct {
 		lock, params string
-		pause        time.Duration // between the deliveries of a key
+		interval     time.Duration // between the deliveries of a key
 	}{
 		"rows":                               {},
-		"rows, long timeouts and rare calls": {params: longWaits, pause: 65 * time.Second},
+		"rows, long timeouts and rare calls": {params: longWaits, interval: 65 * time.Second},
 		"a backup":                           {lock: backup},
-		"a backup and rare calls":            {lock: backup, pause: 65 * time.Second},
+		"a backup and rare calls":            {lock: backup, interval: 65 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if c.pause > 0 {
+			if c.interval > 0 {
 				tier.Require(t, tier.Long)
 			}
 			t.Parallel()
 			onPrivateServer(t, func(t *testing.T, server *testserver.SQLServer) {
-				countSessions(t, server.Addr(), c.lock, c.params, c.pause)
+				countSessions(t, server.Addr(), c.lock, c.params, c.interval)
 			}, "--max-connections=1000")
 		})
 	}
 }
 
 // countSessions delivers locked keys again and again. If lock is empty, it locks their rows.
-func countSessions(t *testing.T, address, lock, params string, pause time.Duration) {
+func countSessions(t *testing.T, address, lock, params string, interval time.Duration) {
 	b := newShop(t, address, connectorTo(t, address, ""))
 	consumers := make([]*shop, tier.Pick(0, 2, 10))
 	for i := range consumers {
@@ -85,7 +85,7 @@ func countSessions(t *testing.T, address, lock, params string, pause time.Durati
 						t.Errorf("got %v, %v; want a busy key or a locked table", v.State, err)
 						return
 					}
-					sleep.For(running, pause)
+					sleep.For(running, interval)
 				}
 			})
 		}

@@ -53,8 +53,8 @@ func sweepWithLoop(ctx context.Context, t *testing.T, s *mysqlstore.Store) {
 	}
 }
 
-// sweepWithoutPauses runs one pass after another until ctx ends. Like the loop, it repeats a batch that has failed.
-func sweepWithoutPauses(ctx context.Context, t *testing.T, s *mysqlstore.Store) {
+// sweepWithoutDelays runs one pass after another until ctx ends. Like the loop, it repeats a batch that has failed.
+func sweepWithoutDelays(ctx context.Context, t *testing.T, s *mysqlstore.Store) {
 	for after := ""; ctx.Err() == nil; {
 		r, err := s.Sweep(t.Context(), after, settings.SweepBatch)
 		if err != nil {
@@ -92,7 +92,7 @@ func TestTheLoopRemovesExpiredRows(t *testing.T) {
 func TestTheSweeperKeepsUpWithWritersAtFullRate(t *testing.T) {
 	tier.Require(t, tier.Full)
 	retention := 2 * time.Second
-	runSweeper := sweepWithoutPauses
+	runSweeper := sweepWithoutDelays
 	if tier.Current() == tier.Long {
 		retention = time.Minute
 		runSweeper = sweepWithLoop

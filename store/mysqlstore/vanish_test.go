@@ -208,8 +208,8 @@ func TestALiveHandlerThatIsSilentForTwoLeasesCommits(t *testing.T) {
 	})
 }
 
-// readSlowly returns the name and value of the first column of each row. It pauses before it scans the first row.
-func readSlowly(ctx context.Context, tx *sql.Tx, pause time.Duration, query string, args ...any) (all string, _ error) {
+// readSlowly returns the name and value of the first column of each row. It waits before it scans the first row.
+func readSlowly(ctx context.Context, tx *sql.Tx, delay time.Duration, query string, args ...any) (all string, _ error) {
 	rows, err := tx.QueryContext(ctx, query, args...)
 	if err != nil {
 		return "", err
@@ -217,8 +217,8 @@ func readSlowly(ctx context.Context, tx *sql.Tx, pause time.Duration, query stri
 	defer rows.Close()
 	for more := true; more; more = rows.NextResultSet() {
 		for rows.Next() {
-			time.Sleep(pause)
-			pause = 0
+			time.Sleep(delay)
+			delay = 0
 			names, _ := rows.Columns() // After an error, Scan fails, too.
 			var value string
 			if err := rows.Scan([]any{&value, new(any)}[:len(names)]...); err != nil {

@@ -43,7 +43,7 @@ type Options struct {
 	// well below the consumers' AttemptRetention.
 	Overdue time.Duration
 
-	// Every is the average pause between passes, from 1ms to 24h. Defaults to 1 minute. Each pause is randomized between
+	// Every is the average delay between passes, from 1ms to 24h. Defaults to 1 minute. Each delay is randomized between
 	// 0.5 and 1.5 times Every, and lasts at least four times as long as the scan took. In Redis, a scan reads every key in
 	// the database. In MySQL, it reads all of the application's records unless you add the index described in package
 	// mysqlstore. A pass handles up to 1,000 overdue records.

@@ -63,7 +63,7 @@ func New(s store.Store, o Options) (*Reconciler, error) {
 	}, nil
 }
 
-// Run scans for overdue claims until ctx is done, pausing for about Options.Every between passes. It then releases any
+// Run scans for overdue claims until ctx is done, waiting for about Options.Every between passes. It then releases any
 // claim it holds, within Options.Timeout, and returns nil. It returns an error if the reconciler is already running.
 func (r *Reconciler) Run(ctx context.Context) error {
 	if !r.running.CompareAndSwap(false, true) {
@@ -72,20 +72,20 @@ func (r *Reconciler) Run(ctx context.Context) error {
 	defer r.running.Store(false)
 	for warned := false; ctx.Err() == nil; {
 		r.pass(ctx)
-		pause := max(r.options.Every, restFactor*r.scanTime)
-		if pause > max(r.options.Every, time.Minute) && !warned {
+		interval := max(r.options.Every, restFactor*r.scanTime)
+		if interval > max(r.options.Every, time.Minute) && !warned {
 			warned = true
 			r.options.Logger.LogAttrs(ctx, slog.LevelWarn, "reconcile: scanning the store is slow, so passes are less"+
 				" frequent; in MySQL, run ALTER TABLE … ADD KEY by_status (status)",
-				slog.Duration("scan", r.scanTime), slog.Duration("pause", pause))
+				slog.Duration("scan", r.scanTime), slog.Duration("pause", interval))
 		}
-		sleep.For(ctx, sleep.JitterAround(pause))
+		sleep.For(ctx, sleep.JitterAround(interval))
 	}
 	return nil
 }
 
-// restFactor sets the shortest pause after a pass: this many times the duration of its scan. Redis and MySQL read all
-// records to find the overdue ones, and a reconciler must not keep a large store busy.
+// restFactor sets the shortest interval after a pass: this many times the duration of its scan. Redis and MySQL read
+// all records to find the overdue ones, and a reconciler must not keep a large store busy.
 const restFactor = 4
 
 // Pass runs a single pass and returns its last error, or ctx's error if ctx is done first. If one key fails, Pass

@@ -327,7 +327,7 @@ func TestARetryThatFailsIsRepeatedWhenTheKeyIsOverdueAgain(t *testing.T) {
 						t.Errorf("got %+v, %v, want a failure that includes the key", got, err)
 					}
 					if got := passed(t, r); got.Found != 0 {
-						t.Errorf("got %+v immediately, want a pause", got)
+						t.Errorf("got %+v immediately, want a delay", got)
 					}
 					time.Sleep(defaultOverdue)
 				}

@@ -22,7 +22,7 @@ import (
 
 // breaking breaks what passes p, every few milliseconds until the test ends:
 // replies and requests in the middle of a pipeline, whole replies, connections.
-func breaking(t *testing.T, p *testserver.Proxy, pause time.Duration) {
+func breaking(t *testing.T, p *testserver.Proxy, maxInterval time.Duration) {
 	stop := make(chan struct{})
 	var ended sync.WaitGroup
 	ended.Go(func() {
@@ -31,7 +31,7 @@ func breaking(t *testing.T, p *testserver.Proxy, pause time.Duration) {
 			select {
 			case <-stop:
 				return
-			case <-time.After(time.Duration(random.Int64N(int64(pause)))):
+			case <-time.After(time.Duration(random.Int64N(int64(maxInterval)))):
 			}
 			switch random.IntN(8) {
 			case 0, 1, 2:

@@ -57,7 +57,7 @@ type slotRead struct {
 	err        error
 }
 
-// backoffOffset is added to the try number to lengthen the pauses between tries, because the cluster client
+// backoffOffset is added to the try number to lengthen the delays between tries, because the cluster client
 // needs up to 200 ms to learn where a slot has moved.
 const backoffOffset = 5
 

@@ -25,13 +25,13 @@ type owner struct {
 
 // turn claims a random key and, if granted, ends the claim at random. If rejected, it reuses its previous owner ID.
 func (c *client) turn() {
-	c.pause()
+	c.sleep()
 	o := owner{int(c.owners.Add(1)), store.NewOwner(), c.random.IntN(historyKeys)}
 	got, responded := c.repeat(func() (response, bool) { return c.claim(o) })
 	switch {
 	case !responded:
 	case got.state == store.Claimed:
-		c.pause()
+		c.sleep()
 		c.settle(o)
 	case c.last.number != 0:
 		c.settle(c.last) // act as a stale owner
@@ -45,7 +45,7 @@ func (c *client) settle(o owner) {
 	if i := c.random.IntN(4); i < 3 {
 		use := [...]func(owner) (response, bool){c.renew, c.saveSteps, c.loadSteps}[i]
 		c.repeat(func() (response, bool) { return use(o) })
-		c.pause()
+		c.sleep()
 	}
 	switch p := c.random.Float64(); {
 	case p < 0.6:
@@ -66,9 +66,9 @@ func (c *client) repeat(do func() (response, bool)) (response, bool) {
 	return response{}, false
 }
 
-// pause sleeps for a random time, so that the calls of different clients interleave differently in each run.
-func (c *client) pause() {
-	time.Sleep(time.Duration(c.random.Int64N(int64(c.x.maxPause()))))
+// sleep waits for a random time, so that the calls of different clients interleave differently in each run.
+func (c *client) sleep() {
+	time.Sleep(time.Duration(c.random.Int64N(int64(c.x.maxDelay()))))
 }
 
 func (c *client) claim(o owner) (response, bool) {

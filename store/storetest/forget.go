@@ -91,7 +91,7 @@ func (x *tester) raceWithForget(k store.Key) {
 	var forgetting sync.WaitGroup
 	var err error
 	forgetting.Go(func() { err = x.store.Forget(x.ctx, k) })
-	x.wait(x.maxPause() / 100) // give the Forget a head start
+	x.wait(x.maxDelay() / 100) // give the Forget a head start
 	allBusy := x.raceWithDelete(k)
 	forgetting.Wait()
 	if allBusy {

@@ -50,7 +50,7 @@ func (x *tester) checkHistories(f *flakystore.Faults) {
 			return
 		}
 		faults := flakystore.Faults{
-			Seed: uint64(seed), Lagging: f.Lagging, Before: f.Before, After: f.After, Delay: x.maxPause(),
+			Seed: uint64(seed), Lagging: f.Lagging, Before: f.Before, After: f.After, Delay: x.maxDelay(),
 		}
 		flaky := faults.Wrap(x.store)
 		h := &history{x: x, flaky: flaky, store: contract.Single(flaky), seed: uint64(seed)}
@@ -72,8 +72,8 @@ func (x *tester) checkHistories(f *flakystore.Faults) {
 	}
 }
 
-// maxPause is the longest sleep between two calls of a concurrent test client.
-func (x *tester) maxPause() time.Duration {
+// maxDelay is the longest sleep between two calls of a concurrent test client.
+func (x *tester) maxDelay() time.Duration {
 	if x.h.FakeTime {
 		return x.h.Unit
 	}

@@ -143,7 +143,7 @@ func (x *tester) raceWithSweeps() {
 	for range 2 {
 		sweeps.Go(func() { x.keepSweeping(stop) })
 	}
-	x.wait(x.maxPause() / 100) // give the sweeps a head start
+	x.wait(x.maxDelay() / 100) // give the sweeps a head start
 	var unclaimed []store.Key
 	for i := range raceKeys {
 		if k := x.numbered(i); x.raceWithDelete(k) {
@@ -168,7 +168,7 @@ func (x *tester) keepSweeping(stop <-chan struct{}) {
 		select {
 		case <-stop:
 			return
-		case <-time.After(x.maxPause()):
+		case <-time.After(x.maxDelay()):
 		}
 	}
 }

@@ -16,8 +16,8 @@ import (
 // callTimeout is how long one batch, or any other store call, may take.
 const callTimeout = 10 * time.Second
 
-// minPause is the shortest pause after a whole batch. It makes Options.Batch a limit for the speed.
-const minPause = 10 * time.Millisecond
+// minDelay is the shortest delay after a whole batch. It makes Options.Batch a limit for the speed.
+const minDelay = 10 * time.Millisecond
 
 // stepsPerSecond divides the speed limit into steps. Many short steps delay the consumers less than a few long ones.
 const stepsPerSecond = 30
@@ -80,9 +80,9 @@ func (l *Loop) Run(ctx context.Context) error {
 	}
 	defer l.running.Store(false)
 	for ctx.Err() == nil {
-		pause := l.stepIfDue(ctx)
+		delay := l.stepIfDue(ctx)
 		l.logLagChange(ctx)
-		sleep.For(ctx, pause)
+		sleep.For(ctx, delay)
 	}
 	l.handOver(ctx)
 	return nil
@@ -119,10 +119,10 @@ func (l *Loop) stepIfDue(ctx context.Context) time.Duration {
 	took := time.Since(start)
 	shortest := l.pass.shortestStep(result)
 	l.needed = int(time.Duration(size) * took / max(shortest, time.Second/stepsPerSecond))
-	// Shorten the pause if the store has examined less than a batch, so that such a store is swept as fast as others.
-	pause := min(minPause, minPause*time.Duration(result.Examined)/time.Duration(l.options.Batch))
-	pause = max(pause, shortest-took)
-	return min(pause, syncEvery)
+	// Shorten the delay if the store has examined less than a batch, so that such a store is swept as fast as others.
+	delay := min(minDelay, minDelay*time.Duration(result.Examined)/time.Duration(l.options.Batch))
+	delay = max(delay, shortest-took)
+	return min(delay, syncEvery)
 }
 
 // step examines up to size records of each database.

@@ -93,7 +93,7 @@ func (p *pass) backlog() int64 {
 }
 
 // speedLimit returns the maximum work per second, in examined records. Without a limit, the first pass and a late one
-// would run without pauses and delay the consumers. The limit rises with the backlog and with the growth of the store,
+// would run at full speed and delay the consumers. The limit rises with the backlog and with the growth of the store,
 // so that the loop catches up however fast records are added or expire.
 func (p *pass) speedLimit() float64 {
 	limit := float64(baseSpeed)

@@ -126,7 +126,7 @@ func writeStatus(t *testing.T, s store.Store) {
 	w.AddMetadata(orderKey("crashing"), status.MetaDead, "crashed", time.Hour)
 	w.SetBlocked([]status.BlockedMessage{{
 		Name: "m1", Number: 42, Topic: "orders", Queue: "broker-a/3", MessageID: "C0A8", Key: "A1",
-		Why: status.WhyFails, Error: "bank", Age: time.Minute, Pause: time.Second,
+		Why: status.WhyFails, Error: "bank", Age: time.Minute, Delay: time.Second,
 	}}, 2, []status.Request{{Name: "m0", Number: 41, Nonce: "n", DeadLetter: true, Outcome: status.OutcomeDead}})
 	must(t, w.Send(ctx))
 	must(t, w.SaveCoverage(ctx, time.Now(), nil))
@@ -340,7 +340,7 @@ func readQueues(t *testing.T, s store.Store) {
 		t.Fatalf("got %v, want one of each", []any{blocked, errBlocked, requests, errRequests, resets, errResets, history, errHistory})
 	}
 	m := blocked[0].Messages[0]
-	expect(t, "blocked message", []any{m.Name, m.Number, m.Topic, m.Queue, m.MessageID, m.Key, m.Why, m.Error, m.Age, m.Pause},
+	expect(t, "blocked message", []any{m.Name, m.Number, m.Topic, m.Queue, m.MessageID, m.Key, m.Why, m.Error, m.Age, m.Delay},
 		"[m1 42 orders broker-a/3 C0A8 A1 its handler fails bank 1m0s 1s]")
 	q := requests[0]
 	expect(t, "request", []any{q.Name, q.Number, q.Nonce, q.DeadLetter, q.Outcome == status.OutcomeDead}, "[m0 41 n true true]")

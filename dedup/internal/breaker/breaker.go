@@ -14,8 +14,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/base/retry"
 )
 
-// MaxPause is the longest pause between two retries while the store is down.
-const MaxPause = 500 * time.Millisecond
+// MaxDelay is the longest delay between two retries while the store is down.
+const MaxDelay = 500 * time.Millisecond
 
 // maxConcurrent is the maximum number of concurrent retries after the store has recovered.
 const maxConcurrent = 64
@@ -23,11 +23,11 @@ const maxConcurrent = 64
 // ErrTimeout is returned when a caller times out waiting for its turn.
 var ErrTimeout = errors.New("breaker: timed out waiting to retry")
 
-// Pause returns a random pause between two retries, between MaxPause/2 and MaxPause.
-func Pause() time.Duration { return retry.JitterBelow(MaxPause, rand.Float64()) }
+// Delay returns a random delay between two retries, between MaxDelay/2 and MaxDelay.
+func Delay() time.Duration { return retry.JitterBelow(MaxDelay, rand.Float64()) }
 
 // Breaker lets waiting deliveries take turns retrying the store, in FIFO order. While the store is
-// down it allows one retry at a time, with a pause after each. Every success doubles the number of concurrent
+// down it allows one retry at a time, with a delay after each. Every success doubles the number of concurrent
 // retries and every failure halves it, so a recovering store is not overloaded. It is safe for concurrent use.
 type Breaker struct {
 	draining <-chan struct{}
@@ -38,8 +38,8 @@ type Breaker struct {
 	inFlight int        // turns that were granted and have not been reported yet
 	limit    int        // how many turns may be in flight
 	open     bool       // the store failed even with one retry at a time, and has not responded since
-	paused   bool
-	timer    *time.Timer // ends the pause between two retries
+	delaying bool
+	timer    *time.Timer // ends the delay between two retries
 }
 
 // New returns a Breaker. Closing draining unblocks all waiting callers.
@@ -69,7 +69,7 @@ func (b *Breaker) Enter(n int) (first bool) {
 	if first {
 		b.limit = 1
 		b.open = true
-		b.pause()
+		b.startDelay()
 	}
 	return first
 }
@@ -83,7 +83,7 @@ func (b *Breaker) Leave(n int) (last bool) {
 		return false
 	}
 	b.open = false
-	b.paused = false
+	b.delaying = false
 	b.timer.Stop()
 	return true
 }
@@ -133,30 +133,30 @@ func (b *Breaker) Report(responded bool) {
 		b.limit /= 2
 	default:
 		b.open = true
-		b.pause()
+		b.startDelay()
 	}
 	b.grantTurns()
 }
 
 // grantTurns lets waiting callers retry the store, oldest first, up to the concurrency limit. The caller holds mu.
 func (b *Breaker) grantTurns() {
-	for !b.paused && b.inFlight < b.limit && b.queue.Len() > 0 {
+	for !b.delaying && b.inFlight < b.limit && b.queue.Len() > 0 {
 		close(b.queue.Remove(b.queue.Front()).(chan struct{}))
 		b.inFlight++
 	}
 }
 
-// pause holds back all retries for a short random time. The caller holds mu.
-func (b *Breaker) pause() {
-	b.paused = true
+// startDelay holds back all retries for a short random time. The caller holds mu.
+func (b *Breaker) startDelay() {
+	b.delaying = true
 	if b.timer != nil {
-		b.timer.Reset(Pause())
+		b.timer.Reset(Delay())
 		return
 	}
-	b.timer = time.AfterFunc(Pause(), func() {
+	b.timer = time.AfterFunc(Delay(), func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.paused = false
+		b.delaying = false
 		b.grantTurns()
 	})
 }

@@ -34,8 +34,8 @@ func TestWhileTheStoreIsDownCallersRetryOneAtATimeInOrder(t *testing.T) {
 		for want := range 5 {
 			start := time.Now()
 			got := <-turns
-			if took := time.Since(start); got != want || took < breaker.MaxPause/2 || took > breaker.MaxPause {
-				t.Errorf("got caller %d after %v, want caller %d after one pause", got, took, want)
+			if took := time.Since(start); got != want || took < breaker.MaxDelay/2 || took > breaker.MaxDelay {
+				t.Errorf("got caller %d after %v, want caller %d after one delay", got, took, want)
 			}
 			time.Sleep(time.Minute)
 			if len(turns) > 0 || !b.IsOpen() {
@@ -53,7 +53,7 @@ func TestRetryConcurrencyDoublesOnSuccessHalvesOnFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := breaker.New(nil)
 		turns := queueUp(t, b, 200)
-		time.Sleep(breaker.MaxPause)
+		time.Sleep(breaker.MaxDelay)
 		var inFlight []int
 		for _, responded := range []bool{true, true, true, true, true, true, true, false} {
 			<-turns

@@ -81,8 +81,8 @@ type Config struct {
 // RenewCoalesce is the time window within which due lease renewals are sent in one store call.
 const RenewCoalesce = 50 * time.Millisecond
 
-// MaxRenewPause is the longest pause before a failed renewal is retried.
-const MaxRenewPause = time.Second
+// MaxRenewDelay is the longest delay before a failed renewal is retried.
+const MaxRenewDelay = time.Second
 
 // Never is the wake-up time of a machine that needs no timer.
 const Never = time.Duration(math.MaxInt64)
@@ -193,7 +193,7 @@ const (
 type Action struct {
 	Kind     ActionKind
 	NewOwner bool          // for Claim: use a new owner ID
-	After    time.Duration // the pause before a store call, or the limit of a wait
+	After    time.Duration // the delay before a store call, or the limit of a wait
 	Cause    error         // for Cancel: why the handler's context is canceled
 }
 
@@ -245,14 +245,14 @@ func (m *Machine) renewable() bool {
 // active reports whether the handler or the Verifier is running.
 func (m *Machine) active() bool { return m.phase == verifying || m.phase == running }
 
-// backoff counts a failed store call, and returns the pause before its retry.
+// backoff counts a failed store call, and returns the delay before its retry.
 func (m *Machine) backoff(jitter float64) time.Duration {
-	pause := StorePause(m.retries)
+	delay := StoreDelay(m.retries)
 	m.retries++
-	return retry.JitterBelow(pause, jitter)
+	return retry.JitterBelow(delay, jitter)
 }
 
-// StorePause returns the pause after a failed store call. The first try is 0.
-func StorePause(try int) time.Duration {
+// StoreDelay returns the delay after a failed store call. The first try is 0.
+func StoreDelay(try int) time.Duration {
 	return retry.Backoff(try, 10*time.Millisecond, 500*time.Millisecond)
 }

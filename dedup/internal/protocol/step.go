@@ -341,7 +341,7 @@ func (m *Machine) renewed(in Input) Action {
 			return m.cancel(in.Now, ErrLeaseLost)
 		}
 	default:
-		m.renewAt = in.Now + min(m.Config.Lease/12, MaxRenewPause)
+		m.renewAt = in.Now + min(m.Config.Lease/12, MaxRenewDelay)
 	}
 	return Action{}
 }

@@ -87,7 +87,7 @@ func isOutage(err error) bool {
 func (m *Machine) NoTakeOver() bool { return m.Config.Grace > 0 && !m.mayTakeOver }
 
 // ClockJumped makes a renewal due immediately, if the lease started before the jump. This also applies to a lease that
-// would need no renewals otherwise. A failed renewal keeps its pause. Call Wake afterwards.
+// would need no renewals otherwise. A failed renewal keeps its delay. Call Wake afterwards.
 func (m *Machine) ClockJumped(at time.Duration) {
 	if m.leaseStart < at && !m.renewalFailed && !m.Config.InTx {
 		m.leaseCutShort = true

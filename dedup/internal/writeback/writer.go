@@ -35,7 +35,7 @@ func startWriter(q *Queue) *writer {
 	return w
 }
 
-// stop cancels the current store call, or skips the pause before the next one. The caller holds Queue.mu.
+// stop cancels the current store call, or skips the delay before the next one. The caller holds Queue.mu.
 func (w *writer) stop() {
 	w.cancel()
 	if w.timer.Stop() {
@@ -127,7 +127,7 @@ func (w *writer) applyResults(batch []*Entry) (scheduled bool) {
 	case len(remaining) == 0, w.ctx.Err() != nil:
 		return false
 	case w.failing:
-		w.timer.Reset(breaker.Pause())
+		w.timer.Reset(breaker.Delay())
 	default:
 		w.timer.Reset(0)
 	}

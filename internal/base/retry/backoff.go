@@ -3,10 +3,10 @@ package retry
 
 import "time"
 
-// FailurePause is the minimum delay before rerunning a handler or Verifier whose failure did not use up a retry.
-const FailurePause = time.Second
+// FailureDelay is the minimum delay before rerunning a handler or Verifier whose failure did not use up a retry.
+const FailureDelay = time.Second
 
-// Backoff returns the pause after a failed try: first * 2^try, but at most limit. It returns 0 unless first and limit
+// Backoff returns the delay after a failed try: first * 2^try, but at most limit. It returns 0 unless first and limit
 // are positive. try must not be negative.
 func Backoff(try int, first, limit time.Duration) time.Duration {
 	switch {
@@ -18,7 +18,7 @@ func Backoff(try int, first, limit time.Duration) time.Duration {
 	return first << try
 }
 
-// JitterBelow shortens a pause by up to half, so that callers do not retry in lockstep. random must be in [0,1).
-func JitterBelow(pause time.Duration, random float64) time.Duration {
-	return pause/2 + time.Duration(random*float64(pause/2))
+// JitterBelow shortens a delay by up to half, so that callers do not retry in lockstep. random must be in [0,1).
+func JitterBelow(delay time.Duration, random float64) time.Duration {
+	return delay/2 + time.Duration(random*float64(delay/2))
 }

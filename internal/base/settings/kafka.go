@@ -18,7 +18,7 @@ var KafkaTopic = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
 // KafkaTopicForm describes KafkaTopic in error messages.
 const KafkaTopicForm = "1 to 249 letters, digits and . _ -"
 
-// KafkaRetries returns the default pauses before the retries of a failed record: 19 minutes in total.
+// KafkaRetries returns the default delays before the retries of a failed record: 19 minutes in total.
 func KafkaRetries() []time.Duration {
 	const (
 		s = time.Second

@@ -23,7 +23,7 @@ import (
 const (
 	startTimeout     = 500 * time.Millisecond // how long a start waits for its settings to be saved
 	readTimeout      = 3 * time.Second        // the minimum timeout for operator requests and the history
-	maxPause         = 2 * time.Second        // between two rounds of saving while heartbeats fail
+	maxDelay         = 2 * time.Second        // between two rounds of saving while heartbeats fail
 	settingsInterval = 10 * time.Second       // how often the settings are compared, and the history is saved
 	resolveInterval  = 15 * time.Second       // most calls of Writer.Resolve only read the shared count
 	cacheInterval    = 15 * time.Second       // how often the process registers with its cache
@@ -171,12 +171,12 @@ func (t *Tracker) Gauges() []store.Gauge {
 // flushTimeout limits the saving at the end, so that a store that hangs does not hold up a shutdown for long.
 func (t *Tracker) flushTimeout() time.Duration { return 2 * t.Writer.Timeout }
 
-// awaitHeartbeat waits for the next heartbeat and saves the coverage. It waits at most maxPause, because the store may
+// awaitHeartbeat waits for the next heartbeat and saves the coverage. It waits at most maxDelay, because the store may
 // accept metadata while one of its servers is down. It returns false if ctx has ended.
 func (t *Tracker) awaitHeartbeat(ctx context.Context) bool {
 	select {
 	case <-ctx.Done():
-	case <-time.After(maxPause):
+	case <-time.After(maxDelay):
 		t.responding.Store(false)
 	case h := <-t.heartbeats:
 		t.responding.Store(true)
@@ -290,11 +290,11 @@ func (t *Tracker) registerWithCache(ctx context.Context) {
 // registerWithShards lets tools recognize the consumer's shards until ctx ends.
 func (t *Tracker) registerWithShards(ctx context.Context) {
 	for {
-		pause := time.Second
+		delay := time.Second
 		if t.Writer.RegisterWithShards(ctx) {
-			pause = status.ShardInterval
+			delay = status.ShardInterval
 		}
-		if !sleep.For(ctx, pause) {
+		if !sleep.For(ctx, delay) {
 			return
 		}
 	}

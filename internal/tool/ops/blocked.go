@@ -104,10 +104,10 @@ func blockedQueueOf(r status.BlockedReport, m status.BlockedMessage) BlockedQueu
 	q := BlockedQueue{
 		Application: r.Application, Topic: m.Topic, Queue: m.Queue, MessageID: m.MessageID, Key: m.Key,
 		Process: r.Process, Since: localtime.Of(saved.Add(-m.Age)), Why: m.Why, Error: m.Error, Alone: m.Alone,
-		request: status.Request{Name: m.Name, Number: m.Number}, wasAlone: m.AloneFor > 0, duration: m.Age + m.Pause,
+		request: status.Request{Name: m.Name, Number: m.Number}, wasAlone: m.AloneFor > 0, duration: m.Age + m.Delay,
 	}
-	if m.Pause > 0 {
-		q.NextTry = localtime.Of(saved.Add(m.Pause))
+	if m.Delay > 0 {
+		q.NextTry = localtime.Of(saved.Add(m.Delay))
 	}
 	return q
 }

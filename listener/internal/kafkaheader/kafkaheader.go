@@ -21,7 +21,7 @@ const (
 	Group    = "dedup-group"   // the consumer group to which the retry or dead letter belongs
 	Position = "dedup-place"   // the original partition, offset and timestamp
 	Retries  = "dedup-retries" // the number of retries so far
-	Pause    = "dedup-pause"   // the retry delay, counted from the timestamp of the retry record
+	Delay    = "dedup-pause"   // the retry delay, counted from the timestamp of the retry record
 	Error    = "dedup-error"   // the error that caused the record to be dead-lettered
 )
 

@@ -231,7 +231,7 @@ func TestClientIgnoresItsSuspendTime(t *testing.T) {
 	}))
 	f.must(c.Start())
 	defer f.stop(c)
-	f.awaitOffset(c, 1) // With the pauses, that would take eight minutes.
+	f.awaitOffset(c, 1) // With the delays, that would take eight minutes.
 }
 
 func TestClientIgnoresTheLimiterIfOrderly(t *testing.T) {

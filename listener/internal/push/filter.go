@@ -14,8 +14,8 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/rmq"
 )
 
-// retryPause is how long an orderly consumer waits before retrying to publish a dead letter.
-const retryPause = time.Second
+// retryDelay is how long an orderly consumer waits before retrying to publish a dead letter.
+const retryDelay = time.Second
 
 // pullFilter sees the messages of each pull before the client forms batches of them.
 type pullFilter struct {
@@ -120,7 +120,7 @@ func (f *pullFilter) awaitDeadLetter(m *primitive.MessageExt) {
 		select {
 		case <-f.stopped:
 			return
-		case <-time.After(retryPause):
+		case <-time.After(retryDelay):
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// lockInterval is the pause between two checks of the locks, and the timeout of each request.
+	// lockInterval is the time between two checks of the locks, and the timeout of each request.
 	lockInterval = time.Second
 	// lockExpiry is how long a broker keeps a lock that is not renewed.
 	lockExpiry = time.Minute

@@ -34,7 +34,7 @@ const (
 // monitor polls the brokers while a consumer runs. It corrects out-of-range offsets in the queues assigned to this
 // consumer, and reports problems that keep messages from arriving, such as a deleted topic.
 //
-// Client bug: if an offset lies beyond the end of its queue, the client pauses for 10 seconds and then takes the
+// Client bug: if an offset lies beyond the end of its queue, the client waits for 10 seconds and then takes the
 // offset that the broker suggests. It only logs a warning, although that can skip messages
 // (TestClientMovesAnOffsetOutOfRange).
 type monitor struct {

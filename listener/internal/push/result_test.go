@@ -53,10 +53,10 @@ func TestTheQueuesOfAPausedTopicStayFresh(t *testing.T) {
 	}
 }
 
-func TestAPauseIsRoundedUpToMilliseconds(t *testing.T) {
+func TestADelayIsRoundedUpToMilliseconds(t *testing.T) {
 	queue := primitive.NewConsumeOrderlyContext()
 	push.Suspend(queue, nil, time.Millisecond+1)
 	if got := queue.SuspendCurrentQueueTimeMillis; got != 2 {
-		t.Errorf("got a pause of %d ms, want 2", got)
+		t.Errorf("got a delay of %d ms, want 2", got)
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Simulation is the state of a batch that package listenertest delivers. It lets the same test consumer serve both
-// listeners. In a simulation, the orderly listener skips its pauses and publishes no dead letters.
+// listeners. In a simulation, the orderly listener skips its delays and publishes no dead letters.
 type Simulation struct {
 	Queue   primitive.MessageQueue // differs for each batch, because a test may deliver several concurrently
 	Orderly bool                   // set by the orderly listener when it receives the batch

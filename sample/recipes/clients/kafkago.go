@@ -49,7 +49,7 @@ func ConsumeKafkaGo(ctx context.Context, c kafka.ConsumerGroupConfig, l *anylist
 	for ctx.Err() == nil {
 		generation, err := group.Next(ctx)
 		if err != nil {
-			logAndPause(ctx, fmt.Errorf("join %s: %w", c.ID, err))
+			logAndWait(ctx, fmt.Errorf("join %s: %w", c.ID, err))
 			continue
 		}
 		for topic, assignments := range generation.Assignments {
@@ -99,7 +99,7 @@ func (p *partition) poll(ctx context.Context) error {
 		err = fetched.Error
 	}
 	if err != nil {
-		logAndPause(ctx, p.describe(err))
+		logAndWait(ctx, p.describe(err))
 		if errors.Is(err, kafka.OffsetOutOfRange) {
 			p.Offset = kafka.FirstOffset
 		}
@@ -193,8 +193,8 @@ func (p *partition) describe(err error) error {
 	return fmt.Errorf("topic %s, partition %d, offset %d: %w", p.topic, p.ID, p.Offset, err)
 }
 
-// logAndPause logs err and waits for a second, unless ctx is done.
-func logAndPause(ctx context.Context, err error) {
+// logAndWait logs err and waits for a second, unless ctx is done.
+func logAndWait(ctx context.Context, err error) {
 	if ctx.Err() == nil {
 		log.Print("kafka-go: ", err)
 		time.Sleep(time.Second)

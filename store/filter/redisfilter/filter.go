@@ -53,7 +53,7 @@ type Filter struct {
 	name    string
 	keys    uint64 // the smallest capacity of a filter, in keys
 	options Options
-	every   time.Duration // the pause between two rounds of maintenance
+	every   time.Duration // the interval between two rounds of maintenance
 	cached  atomic.Pointer[cachedState]
 	running atomic.Bool
 

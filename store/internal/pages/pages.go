@@ -13,8 +13,8 @@ import (
 const (
 	pageSize    = 1000
 	pageTimeout = 30 * time.Second // the time allowed for reading one page
-	pauseFactor = 9                // the pause after a page, as a multiple of the time that the page took
-	maxPause    = 5 * time.Second  // keeps a page and its pause shorter than the lease of package redisfilter
+	delayFactor = 9                // the delay after a page, as a multiple of the time that the page took
+	maxDelay    = 5 * time.Second  // keeps a page and its delay shorter than the lease of package redisfilter
 )
 
 // Read scans the done records after the cursor *after, and calls take with the keys on each page. It skips records
@@ -43,7 +43,7 @@ func Read(
 		if err != nil || page.Next == "" {
 			return worked, err
 		}
-		if !sleep.For(ctx, min(pauseFactor*took, maxPause)) {
+		if !sleep.For(ctx, min(delayFactor*took, maxDelay)) {
 			return worked, ctx.Err()
 		}
 	}

@@ -13,24 +13,24 @@ import (
 )
 
 const (
-	loginPause    = time.Second      // after a wrong password
+	loginDelay    = time.Second      // after a wrong password
 	loginLogEvery = 10 * time.Second // wrong passwords are logged at most this often
 	loginCookie   = "dedupctl_login"
 )
 
 // login is an HTTP handler that requires the console's password. After a wrong password, all logins are rejected for a
 // second, so that parallel requests cannot guess faster. Visitors who have logged in before have a cookie that exempts
-// them from that pause; they still need the password.
+// them from that delay; they still need the password.
 type login struct {
 	password string
 	token    string // the value of the cookie
 	log      *slog.Logger
 	next     http.Handler
 
-	mu          sync.Mutex // guards what follows
-	pausedUntil time.Time
-	loggedAt    time.Time
-	rejected    int // attempts since loggedAt
+	mu           sync.Mutex // guards what follows
+	blockedUntil time.Time
+	loggedAt     time.Time
+	rejected     int // attempts since loggedAt
 }
 
 func newLogin(password string, log *slog.Logger, next http.Handler) *login {
@@ -48,9 +48,9 @@ func (l *login) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		l.next.ServeHTTP(w, r)
 		return
 	}
-	paused := l.attempt(correct, r.RemoteAddr)
+	blocked := l.attempt(correct, r.RemoteAddr)
 	switch {
-	case paused:
+	case blocked:
 		w.Header().Set("Retry-After", "1")
 		text := translate(r, "Too many wrong passwords. Try again in a moment.", "密码错误次数过多，请稍后重试。")
 		http.Error(w, text, http.StatusTooManyRequests)
@@ -61,27 +61,27 @@ func (l *login) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		l.next.ServeHTTP(w, r)
 	default:
 		select {
-		case <-time.After(loginPause):
+		case <-time.After(loginDelay):
 		case <-r.Context().Done():
 		}
 		askForPassword(w, r)
 	}
 }
 
-// attempt records a login attempt and reports whether logins are paused. A wrong password starts a pause. The log
+// attempt records a login attempt and reports whether logins are blocked. A wrong password starts a delay. The log
 // leaves out the user name, because people sometimes type their password there.
-func (l *login) attempt(correct bool, from string) (paused bool) {
+func (l *login) attempt(correct bool, from string) (blocked bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	if now.Before(l.pausedUntil) {
+	if now.Before(l.blockedUntil) {
 		l.rejected++
 		return true
 	}
 	if correct {
 		return false
 	}
-	l.pausedUntil = now.Add(loginPause)
+	l.blockedUntil = now.Add(loginDelay)
 	l.rejected++
 	if now.Sub(l.loggedAt) >= loginLogEvery {
 		l.log.Warn("dedupctl: wrong password", "from", from, "refused", l.rejected)
