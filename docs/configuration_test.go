@@ -14,17 +14,8 @@ import (
 // They are compiled and never run.
 var _ = []any{configured, handlerForEachTopic, fromViper}
 
-func configured(ctx context.Context, charge listener.Handler) {
-	open.LogTo(nil)
-	cfg, err := config.Load("consumer.yaml")
-	check(err)
-	records, closeRecords, err := open.Store(ctx, cfg)
-	check(err)
-	l, err := open.Listener(cfg, records, open.Options{})
-	check(err)
-	check(open.Run(ctx, cfg, l, charge))
-	check(closeRecords())
-}
+// configuredHandler saves [configured] an import that readers do not need.
+type configuredHandler = listener.Handler
 
 func handlerForEachTopic(ctx context.Context, cfg config.Config, l listener.Listener, charge, refund listener.Handler) {
 	c, err := open.PushConsumer(cfg, l)
