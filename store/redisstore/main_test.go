@@ -77,8 +77,8 @@ func sharedServers() (all []redis.UniversalClient) {
 
 func cleanServer(ctx context.Context, client *redis.Client) error {
 	names := client.Scan(ctx, 0, prefix+"*", 1000).Iterator()
-	for names.Next(ctx) {
-		if err := client.Del(ctx, names.Val()).Err(); err != nil {
+	for name := range names.Vals(ctx) {
+		if err := client.Del(ctx, name).Err(); err != nil {
 			return err
 		}
 	}

@@ -234,11 +234,8 @@ func (r *benchRun) store() store.Store {
 // close deletes the Redis keys of the run.
 func (r *benchRun) close() {
 	ctx := context.Background()
-	var keys []string
 	scan := r.redis.Scan(ctx, 0, r.group+"*", 10_000).Iterator()
-	for scan.Next(ctx) {
-		keys = append(keys, scan.Val())
-	}
+	keys := slices.Collect(scan.Vals(ctx))
 	for part := range slices.Chunk(keys, 10_000) {
 		check(r.redis.Unlink(ctx, part...).Err())
 	}
