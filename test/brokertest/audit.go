@@ -24,7 +24,7 @@ func auditAfterReset(f *Fixture) {
 	f.Create(Orders, 1)
 	c := f.Consume()
 	before := len(f.SendOrders("before", total/2))
-	f.Await("the first half", func() bool { return len(f.Runs()) == before })
+	f.AwaitCount("the first half", before, f.keysRun)
 	f.stopAtTheEnd(c)
 	f.awaitAudit(before)
 
@@ -36,7 +36,7 @@ func auditAfterReset(f *Fixture) {
 	f.SendOrders("after", total-before-len(skipped))
 	f.Consume()
 	f.allowAudits() // Without members, a consumer's permissions were enough.
-	f.Await("the second half", func() bool { return len(f.Runs()) >= total-len(skipped) })
+	f.AwaitCount("the second half", total-len(skipped), f.keysRun)
 	entries := f.awaitAudit(total-len(skipped), skipped...)
 
 	ctx := settings.WithAuditRecheck(f.Context(), time.Millisecond)

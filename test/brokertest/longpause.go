@@ -46,9 +46,9 @@ func longOutage(f *Fixture) {
 	f.Handle = func(_ context.Context, m Message, _ int) error { return b.charge(m.Headers[IDHeader]) }
 	f.Create(Orders, 1)
 	f.Consume()
-	end := time.Now().Add(200 * time.Second)
+	closed := time.Now()
 	ids := f.sendUnrelated("order", 2000)
-	time.Sleep(time.Until(end))
+	time.Sleep(time.Until(closed.Add(200 * time.Second)))
 	calls := b.reopen(0)
 	reopened := time.Now()
 	f.Await("the first success", func() bool { return len(b.charged()) > 0 })
@@ -56,8 +56,8 @@ func longOutage(f *Fixture) {
 	f.awaitCharges(b, ids)
 	f.Logf("figure: orders=%d calls_to_dead_bank=%d dead_letters=%d first_success=%.1fs all_done=%.1fs",
 		len(ids), calls, len(f.Read(DeadLetters)), first.Seconds(), time.Since(reopened).Seconds())
-	if calls >= 400 {
-		f.Errorf("got %d calls while the bank was down, want fewer than 400", calls)
+	if most := 2 * int(reopened.Sub(closed).Seconds()); calls >= most {
+		f.Errorf("got %d calls while the bank was down, want fewer than %d", calls, most)
 	}
 }
 
@@ -86,9 +86,7 @@ func healthyBehindFailing(failing int, timeout time.Duration) func(*Fixture) {
 			return time.Since(sent)
 		}
 		first := awaitHealthy("first")
-		for n := len(f.Runs()); n <= failing; n++ {
-			f.Await("the first run of another order", func() bool { return len(f.Runs()) > n })
-		}
+		f.AwaitCount("the first run of every order", failing+1, f.keysRun)
 		f.Logf("figure: failing=%d timeout=%v wait_behind_untried=%.1fs wait_behind_tried=%.1fs",
 			failing, timeout, first.Seconds(), awaitHealthy("second").Seconds())
 	}
@@ -338,7 +336,7 @@ func (g *fleet) sequence() (ids []string) {
 // awaitRetries waits for the second attempt of each mail, and returns the times since their first, sorted.
 func (g *fleet) awaitRetries(mails []string) (delays []time.Duration) {
 	g.f.Helper()
-	g.f.Await("the retries of all mails", func() bool {
+	g.f.AwaitCount("the retries of all mails", len(mails), func() int {
 		first := map[string]time.Time{}
 		waited := map[string]time.Duration{}
 		for _, r := range g.sortedRuns() {
@@ -350,7 +348,7 @@ func (g *fleet) awaitRetries(mails []string) (delays []time.Duration) {
 			}
 		}
 		delays = slices.Sorted(maps.Values(waited))
-		return len(delays) == len(mails)
+		return len(delays)
 	})
 	return delays
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/consumer/diag"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/doctor"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
@@ -70,7 +71,7 @@ func runAll(t *testing.T, b Broker, all []scenario) {
 // IDHeader is the header with the business key. Its name has the same prefix as the headers that a listener adds.
 const IDHeader = "dedup-id"
 
-// waitTimeout is how long a scenario waits for a condition. It is long because RocketMQ's client looks for new
+// waitTimeout is how long a scenario waits for its next step. It is long because RocketMQ's client looks for new
 // queues every 30 seconds and rebalances every 20.
 const waitTimeout = 150 * time.Second
 
@@ -221,9 +222,29 @@ func (f *Fixture) Await(what string, ok func() bool) {
 // Await is [Fixture.Await] for a driver, which has no Fixture.
 func Await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(waitTimeout); !ok(); time.Sleep(200 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out after %v waiting for %s", waitTimeout, what)
+	awaitCount(t, what, 1, func() int {
+		if ok() {
+			return 1
+		}
+		return 0
+	})
+}
+
+// AwaitCount waits until count reaches want, for as long as it keeps rising.
+func (f *Fixture) AwaitCount(what string, want int, count func() int) {
+	f.Helper()
+	awaitCount(f.T, what, want, count)
+}
+
+func awaitCount(t *testing.T, what string, want int, count func() int) {
+	t.Helper()
+	for progress := wait.NewProgress(waitTimeout); ; time.Sleep(200 * time.Millisecond) {
+		done, err := progress.Reached(want, count)
+		if err != nil {
+			t.Fatalf("waiting for %s: %v", what, err)
+		}
+		if done {
+			return
 		}
 	}
 }
@@ -232,19 +253,30 @@ func Await(t *testing.T, what string, ok func() bool) {
 func (f *Fixture) AwaitRuns(n int, ids ...string) {
 	f.Helper()
 	f.awaitAtLeast(n, ids)
+	runs := f.Runs()
 	for _, id := range ids {
-		if got := f.Runs()[id]; got != n {
-			f.Errorf("%.100s ran %d times, want %d", id, got, n)
+		if runs[id] != n {
+			f.Errorf("%.100s ran %d times, want %d", id, runs[id], n)
 		}
 	}
 }
 
 func (f *Fixture) awaitAtLeast(n int, ids []string) {
 	f.Helper()
-	f.Await(fmt.Sprintf("%d runs of each of %.200s", n, fmt.Sprint(ids)), func() bool {
+	f.AwaitCount(fmt.Sprintf("%d runs of each of %.200s", n, fmt.Sprint(ids)), n*len(ids), func() (sum int) {
 		runs := f.Runs()
-		return !slices.ContainsFunc(ids, func(id string) bool { return runs[id] < n })
+		for _, id := range ids {
+			sum += min(runs[id], n)
+		}
+		return sum
 	})
+}
+
+// keysRun returns how many keys have run.
+func (f *Fixture) keysRun() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.runs)
 }
 
 // AwaitLog waits for a line in the consumers' log that has all these parts.

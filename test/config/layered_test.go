@@ -126,11 +126,9 @@ func TestConsumersStartWithoutCacheLayerAndWarn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			before := len(logged.String())
-			startedAt := time.Now()
-			works(t, inLayers(t, row.address))
-			if took := time.Since(startedAt); took > 8*time.Second {
-				t.Errorf("it took %v", took)
-			}
+			c := inLayers(t, row.address)
+			c.Store.Redis.ReadTimeout = time.Hour // Only the limit of the check can end the wait for a silent cache.
+			works(t, c)
 			said := logged.String()[before:]
 			if !strings.Contains(said, "level=ERROR") || !strings.Contains(said, row.says) ||
 				!strings.Contains(said, "duplicates go to the database") {

@@ -3,6 +3,7 @@ package config_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"runtime"
 	"strconv"
@@ -43,13 +44,15 @@ func nothingIsLeft(t *testing.T, c config.Config, cycles int) {
 	t.Helper()
 	const warmUp = 40
 	liveAll(t, c, warmUp)
-	goroutines, heap := atRest(t, 0)
+	time.Sleep(3 * time.Second) // The goroutines of those lives end.
+	goroutines := runtime.NumGoroutine()
+	heap := heapInUse()
 	liveAll(t, c, cycles)
-	after, grown := atRest(t, goroutines)
-	t.Logf("%d goroutines before and %d after %d cycles; %d bytes before, %d after", goroutines, after, cycles, heap, grown)
-	if after > goroutines {
-		t.Errorf("got %d goroutines after %d cycles, %d before", after, cycles, goroutines)
-	}
+	wait.Until(t, fmt.Sprint("at most ", goroutines, " goroutines, as before"), func() bool {
+		return runtime.NumGoroutine() <= goroutines
+	})
+	grown := heapInUse()
+	t.Logf("%d bytes before %d cycles, %d after", heap, cycles, grown)
 	if most := int(heap) + cycles<<10; int(grown) > most {
 		t.Errorf("got %d bytes after %d cycles, %d before: want less than 1 KB more for each", grown, cycles, heap)
 	}
@@ -112,22 +115,13 @@ func someOrders() (msgs []*primitive.MessageExt) {
 	return msgs
 }
 
-// atRest waits until there are no more goroutines than most, or for a while, and
-// returns how many there are and the bytes in use.
-func atRest(t *testing.T, most int) (goroutines int, heap uint64) {
-	t.Helper()
-	for startedAt := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-		goroutines = runtime.NumGoroutine()
-		if passed := time.Since(startedAt); goroutines <= most || passed > 3*time.Second {
-			break
-		}
-	}
+func heapInUse() uint64 {
 	var m runtime.MemStats
 	for range 3 { // what is finalized or pooled goes with a later collection
 		runtime.GC()
 	}
 	runtime.ReadMemStats(&m)
-	return goroutines, m.HeapAlloc
+	return m.HeapAlloc
 }
 
 type subscriptions map[string]func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error)

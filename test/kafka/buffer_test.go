@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 )
 
@@ -274,9 +275,9 @@ func TestPausedPartitionsWithLargeRecordsMoveToAnotherConsumer(t *testing.T) {
 			}
 			return n
 		}
-		r.eventuallyIn(time.Minute, "the second consumer has finished its partitions", func() bool { return finished() == partitions/2 })
+		r.eventuallyIn(wait.Limit, "the second consumer has finished its partitions", func() bool { return finished() == partitions/2 })
 		r.must(stop())
-		r.eventuallyIn(time.Minute, "all partitions are finished", func() bool { return finished() == partitions })
+		r.eventuallyIn(wait.Limit, "all partitions are finished", func() bool { return finished() == partitions })
 	})
 }
 

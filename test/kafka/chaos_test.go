@@ -18,6 +18,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/mysqlstore"
@@ -205,22 +206,11 @@ func (m *member) wantAllAccounted(t *testing.T, client *kgo.Client) {
 	brokertest.WantAllAccounted(t, records, l.Broker(client), m.Group, m.Topic)
 }
 
-// catchUp waits until all is committed. It gives up when nothing more is for a minute.
+// catchUp waits until all is committed.
 func (r *fixture) catchUp() {
 	r.Helper()
-	least := r.lag()
-	since := time.Now()
-	for lag := least; lag > 0; lag = r.lag() {
-		if lag < least {
-			least = lag
-			since = time.Now()
-		}
-		if time.Since(since) > time.Minute {
-			r.Fatalf("%d records are not committed, and no more of them for a minute", lag)
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	r.Logf("caught up after %v", time.Since(since))
+	behind := r.lag()
+	wait.UntilCount(r.T, "the last commits", int(behind), func() int { return int(behind - r.lag()) })
 }
 
 // env is the variable that turns the test binary into this member.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
@@ -229,7 +230,7 @@ func (d *driver) Read(t brokertest.Topic) (all []brokertest.Message) {
 	}
 	c := d.client(kgo.ConsumeTopics(d.Name(t)))
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(d.t.Context(), wait.Limit)
 	defer cancel()
 	for len(all) < n {
 		c.PollFetches(ctx).EachRecord(func(r *kgo.Record) { all = append(all, messageOf(r)) })
@@ -287,7 +288,7 @@ func runInBackground(run func(context.Context) error) *consumer {
 // awaitStart returns when the group has its offsets, the consumer reports an expected problem, or Run has failed.
 func (d *driver) awaitStart(c *consumer, joined func() bool) (brokertest.Consumer, error) {
 	problem := func(g store.Gauge) bool { return g.Name == "broker_problems" && g.Value > 0 }
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
+	for end := time.Now().Add(wait.Limit); time.Now().Before(end); {
 		if slices.ContainsFunc(c.Gauges(), problem) && (d.cannotJoin || len(d.ends(orders)) == 0) {
 			return c, nil
 		}

@@ -149,9 +149,10 @@ func (m *member) openRecords() (store.Store, error) {
 	}
 	client := redisstore.ClientOptions(m.Redis)
 	client.ReadTimeout = memberLease / 16
-	return redisstore.New(redis.NewClient(client), redisstore.Options{
+	records, err := redisstore.New(redis.NewClient(client), redisstore.Options{
 		Prefix: m.Prefix, MinLease: memberLease, Compact: m.Compact,
 	})
+	return killtest.Patient{Store: records}, err
 }
 
 func (m *member) run(ctx context.Context, o kafkalistener.Options, h kafkalistener.Handler, kafka ...kgo.Opt) error {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/kafkalistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -58,7 +59,7 @@ func TestATransformPublishesEachRecordOnce(t *testing.T) {
 		r.eventually("the first one hangs", func() bool { return transformed.Load() >= 50 })
 		ctx, stop := context.WithCancel(r.Context())
 		second := run(ctx)
-		r.eventuallyIn(time.Minute, "the second one works", func() bool { return transformed.Load() >= 51 })
+		r.eventuallyIn(wait.Limit, "the second one works", func() bool { return transformed.Load() >= 51 })
 		close(hang)
 		if err := <-first; err == nil || (!strings.Contains(err.Error(), "PRODUCER_FENCED") &&
 			!strings.Contains(err.Error(), "INVALID_PRODUCER_EPOCH")) {

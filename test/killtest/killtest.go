@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"os"
 	"os/exec"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 )
 
 // Handle is the handler of the consumer's process. It reports the run to the test on standard output.
@@ -42,6 +44,23 @@ const Handlers = 8
 func Distant(s store.Store) store.Store {
 	report := func(k store.Key) { fmt.Printf("early %s 0 0\n", k.ID) }
 	return &flakystore.Distant{Store: s, RoundTrip: 2 * time.Millisecond, OnEarly: report}
+}
+
+// Patient is a store for the consumer's process whose check at the start may take [wait.Limit]. The check makes many
+// round trips, and one that times out on a busy machine would end the process. Longer timeouts would also change how
+// the consumer behaves in an outage.
+type Patient struct{ *redisstore.Store }
+
+// Check repeats the store's check while it times out.
+func (s Patient) Check(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait.Limit)
+	defer cancel()
+	for {
+		err := s.Store.Check(ctx)
+		if timeout, ok := errors.AsType[net.Error](err); !ok || !timeout.Timeout() || ctx.Err() != nil {
+			return err
+		}
+	}
 }
 
 // outageTime is how long the store is down before a kill. It outlasts an early claim and the timeout of a store call.

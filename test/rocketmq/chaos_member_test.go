@@ -19,7 +19,6 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/killtest"
@@ -65,7 +64,7 @@ func runProcess(settings string) error {
 			return killtest.Handle(m.Body, m.Queue.QueueId, m.QueueOffset)
 		}
 	}
-	l, err := listener.NewDedupOrderlyListener(p.Name, longCheck{records}, o)
+	l, err := listener.NewDedupOrderlyListener(p.Name, killtest.Patient{Store: records}, o)
 	if err != nil {
 		return err
 	}
@@ -115,17 +114,6 @@ func (p *process) runPlain() error {
 	event{what: ready, instance: p.Instance}.print(os.Stdout)
 	_, _ = io.Copy(io.Discard, os.Stdin) // An error ends the process, too.
 	return c.Shutdown()
-}
-
-// longCheck lets the check at a consumer's start take wait.Limit instead of 10 seconds. The check makes many round trips
-// through a proxy in the test's process, which is slow while all scenarios start at once. A longer CallTimeout would
-// also change how the consumer behaves in an outage.
-type longCheck struct{ *redisstore.Store }
-
-func (s longCheck) Check(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait.Limit)
-	defer cancel()
-	return s.Store.Check(ctx)
 }
 
 // tombstone returns the name of a file that exists from the kill of an instance until its next start.

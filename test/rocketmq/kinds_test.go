@@ -108,6 +108,7 @@ func TestOrdersWithTheirTransactionIDAsKeySucceedOnce(t *testing.T) {
 		f.Send(orders, m)
 		ids[prefix] = append(ids[prefix], m.Headers[brokertest.IDHeader])
 	}
+	f.AwaitCount("half of the orders", total/2, func() int { return int(started.Load()) })
 	f.Await("the pause", paused.Load)
 	f.AwaitMailRetry()
 	inPause := succeeded.Load()

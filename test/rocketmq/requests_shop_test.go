@@ -417,7 +417,7 @@ func (s *shop) wantOrders(n int) (messages int) {
 		s.Fatalf("got the rows %q, want %d", rows, n)
 	}
 	var notes []string
-	s.Await("a message for each row", func() bool {
+	wait.UntilCount(s.T, "a message for each row", n, func() int {
 		notes = nil
 		for _, m := range s.Pull(orders) {
 			notes = append(notes, string(m.Body))
@@ -425,7 +425,7 @@ func (s *shop) wantOrders(n int) (messages int) {
 		messages = len(notes)
 		slices.Sort(notes)
 		notes = slices.Compact(notes)
-		return len(notes) >= n
+		return len(notes)
 	})
 	if !slices.Equal(notes, rows) {
 		s.Errorf("got the messages %q, want %q", notes, rows)
@@ -448,7 +448,7 @@ func (s *shop) awaitCheckBacks() {
 	}
 	for range 3 {
 		end := offset(rmqcluster.MaxOffset)
-		s.Await("the broker's check-backs", func() bool { return offset(rmqcluster.QueryOffset) >= end })
+		wait.UntilCount(s.T, "the broker's check-backs", end, func() int { return offset(rmqcluster.QueryOffset) })
 	}
 }
 
@@ -484,7 +484,7 @@ func (s *shop) ship() {
 func (s *shop) wantShipments() {
 	s.Helper()
 	want := s.rows("orders")
-	s.Await("the shipments", func() bool { return len(s.rows("shipments")) >= len(want) })
+	wait.UntilCount(s.T, "the shipments", len(want), func() int { return len(s.rows("shipments")) })
 	if got := s.rows("shipments"); !slices.Equal(got, want) {
 		s.Errorf("got the shipments %q, want %q", got, want)
 	}

@@ -385,14 +385,15 @@ func TestRequestsSurviveKills(t *testing.T) {
 			})
 		}
 		const share = total / (kills + 1)
+		answered := func() int { return int(done.Load()) }
 		for i := range kills {
 			allowed.Add(share)
-			wait.Until(s.T, "more orders", func() bool { return done.Load() >= allowed.Load()-share/2 })
+			wait.UntilCount(s.T, "more orders", int(allowed.Load())-share/2, answered)
 			kill[i%2]()
 			start(i % 2)
 		}
 		allowed.Store(total)
-		s.Await("all orders", func() bool { return done.Load() == total })
+		wait.UntilCount(s.T, "all orders", total, answered)
 		messages := s.wantOrders(total)
 		numbers := map[string]bool{}
 		for _, note := range s.rows("orders") {

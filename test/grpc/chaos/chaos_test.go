@@ -16,6 +16,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/grpclistener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/brokertest"
@@ -134,7 +135,10 @@ func (f *fleet) run() {
 	for i := range kills {
 		victim := i % len(f.consumers)
 		// The last fifth of the orders is left for the time during and after the restart of the broker.
-		f.await("more orders", func() bool { return len(f.done) >= (i+1)*orders*4/5/kills })
+		wait.UntilCount(f.T, "more orders", (i+1)*orders*4/5/kills, func() int {
+			f.read()
+			return len(f.done)
+		})
 		f.await("a running handler", func() bool { return f.running[f.consumers[victim].Process.Pid] > 0 })
 		if i == kills/4 {
 			f.outage(func() { f.kill(victim) })
