@@ -214,13 +214,15 @@ func TestADrainWaitsForTheCommand(t *testing.T) {
 
 func TestDrainTimeoutStopsCommandAndReleasesClaim(t *testing.T) {
 	t.Parallel()
+	tooLong := (2 * wait.Limit).String() // The test fails if a consumer waits for the lease, or for a needless kill.
 	for _, row := range []struct{ name, trap, killAfter, byes string }{
-		{"obedient", "echo bye >>byes; exit", "30s", "bye\nbye\n"},
+		{"obedient", "echo bye >>byes; exit", tooLong, "bye\nbye\n"},
 		{"stubborn", "echo no >>byes", "1s", "no\nno\n"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			s := newFixture(t, "drain_timeout: 20s", "drain_timeout: 500ms", "LEASE", "30s")
+			s := newFixture(t, "drain_timeout: 20s", "drain_timeout: 500ms",
+				"LEASE", tooLong, "max_consume_time: 1m", "max_consume_time: 10m")
 			s.produce(t, "K")
 			p := s.consume(t, `export TRAP='`+row.trap+`'; `+family, "-kill-after", row.killAfter)
 			ids := s.ids(t, 1)
@@ -230,9 +232,7 @@ func TestDrainTimeoutStopsCommandAndReleasesClaim(t *testing.T) {
 			for _, pid := range ids {
 				gone(t, pid)
 			}
-			if took := time.Since(start); took > 20*time.Second {
-				t.Errorf("it took %v to stop", took)
-			}
+			t.Logf("figure: the consumer has stopped after %.1f s", time.Since(start).Seconds())
 			if got := s.read("byes"); got != row.byes {
 				t.Errorf("the command and its child said %q, want %q", got, row.byes)
 			}
@@ -240,12 +240,8 @@ func TestDrainTimeoutStopsCommandAndReleasesClaim(t *testing.T) {
 				t.Error("the log does not say why")
 			}
 			// Within the lease: the claim was given back.
-			start = time.Now()
 			next := s.consume(t, `echo "$DEDUP_ATTEMPT" >again`)
 			wait.Until(t, "the next consumer runs it", func() bool { return s.read("again") == "2\n" })
-			if took := time.Since(start); took > 25*time.Second {
-				t.Errorf("the claim was held for %v", took)
-			}
 			next.signal(t, syscall.SIGTERM)
 			next.exits(t, 0)
 		})

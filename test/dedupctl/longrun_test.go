@@ -94,7 +94,7 @@ func (s fixture) rocketMQBatches(t *testing.T, n int, build func(int, func(key, 
 	err = p.Start()
 	defer p.Shutdown()
 	before := s.stored(t, c)
-	sent := int64(0)
+	sent := 0
 	for i := 0; i < n && err == nil; i++ {
 		var batch []*primitive.Message
 		build(i, func(key, body string) {
@@ -104,11 +104,14 @@ func (s fixture) rocketMQBatches(t *testing.T, n int, build func(int, func(key, 
 			_, err = p.SendSync(t.Context(), batch...)
 			return err == nil || !strings.Contains(err.Error(), "flow control")
 		})
-		sent += int64(len(batch))
+		sent += len(batch)
 	}
-	// A broker adds messages to their queues a moment after it has acknowledged them.
-	wait.Until(t, "the queues have the messages", func() bool { return err != nil || s.stored(t, c) >= before+sent })
-	return err
+	if err != nil {
+		return err
+	}
+	// A broker adds messages to their queues only after it has acknowledged them.
+	wait.UntilCount(t, "the queues to have the messages", sent, func() int { return int(s.stored(t, c) - before) })
+	return nil
 }
 
 // stored returns how many messages a RocketMQ topic has got.
@@ -141,20 +144,15 @@ func (s fixture) plainRate(t *testing.T, n int) float64 {
 	if consume == nil || tier.Current() < tier.Long {
 		return 0
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*wait.Limit)
-	defer cancel()
-	var got, took atomic.Int64
+	var got atomic.Int64
 	start := time.Now()
-	err := consume(ctx, func(batch int) {
-		if got.Add(int64(batch)) >= int64(n) {
-			took.CompareAndSwap(0, int64(time.Since(start)))
-			cancel()
-		}
+	w := &world{fixture: s, t: t}
+	stop := w.inBackground(func(ctx context.Context) error {
+		return consume(ctx, func(batch int) { got.Add(int64(batch)) })
 	})
-	if err != nil || took.Load() == 0 {
-		t.Fatalf("the plain consumer got %d of %d messages: %v", got.Load(), n, err)
-	}
-	return float64(n) / time.Duration(took.Load()).Seconds()
+	defer stop()
+	wait.UntilCount(t, "the plain consumer to get all messages", n, func() int { return int(got.Load()) })
+	return float64(n) / time.Since(start).Seconds()
 }
 
 func (s fixture) plainKafka(ctx context.Context, count func(int)) error {

@@ -259,9 +259,14 @@ func (s fixture) explainFailure(t *testing.T, file string) {
 
 func (s fixture) produce(t *testing.T, key string, flags ...string) string {
 	t.Helper()
-	p := call(t, nil, append([]string{"produce", "-config", s.file, "-topic", s.topic, "-key", key}, flags...)...)
+	p := s.startProducer(t, key, flags...)
 	p.exits(t, 0)
 	return p.stdout.String()
+}
+
+func (s fixture) startProducer(t *testing.T, key string, flags ...string) *process {
+	t.Helper()
+	return call(t, nil, append([]string{"produce", "-config", s.file, "-topic", s.topic, "-key", key}, flags...)...)
 }
 
 // gone waits until no process with this id runs. One that is dead and only

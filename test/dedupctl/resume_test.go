@@ -84,10 +84,10 @@ func (d *deployment) stageDeadLetters(n int) (count func() (orders, runs int)) {
 		return nil
 	}
 	d.start()
-	d.send("K", fmt.Sprint("--count=", n))
-	for failed := int64(0); failed < int64(n); failed = failures.Load() {
-		wait.Until(d.t, "another order fails", func() bool { return failures.Load() > failed })
-	}
+	// The command prints nothing until it ends, so the consumer shows its progress.
+	producer := d.startProducer(d.t, "K", `--body={"no":"{key}"}`, fmt.Sprint("--count=", n))
+	wait.UntilCount(d.t, "all orders to fail", n, func() int { return int(failures.Load()) })
+	producer.exits(d.t, 0)
 	wait.Until(d.t, "all dead letters are listed and queued", func() bool {
 		out := d.operator().run("replay --status dead --dry-run")
 		return strings.Contains(out, fmt.Sprintf("%d of %d would be changed", n, n))
@@ -115,9 +115,7 @@ func TestALargeReplayThatIsInterruptedRunsEachOrderOnce(t *testing.T) {
 		changes := func() int { return strings.Count(s.read("changes"), "fixed") }
 		for i, signal := range signals {
 			p := call(t, nil, strings.Fields(fmt.Sprint(replay, " --rate ", min(n/20, 100), " -c ", s.file))...)
-			for sent := changes(); sent < (i+1)*n/4; sent = changes() {
-				wait.Until(t, "another order is sent", func() bool { return changes() > sent })
-			}
+			wait.UntilCount(t, "another quarter of the orders to be sent", (i+1)*n/4, changes)
 			p.signal(t, signal)
 			<-p.ended
 			t.Logf("%v after %d changes:\n%s", signal, changes(), &p.stderr)

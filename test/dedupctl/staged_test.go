@@ -572,10 +572,10 @@ func TestNoStatementIsFalseInAStagedIncident(t *testing.T) {
 // check repeats each query until it gives the expected result, because consumers report and commit with a delay. The
 // audit runs first, so that the other queries see the final state.
 func (in stagedIncident) check(w *world) {
-	deadline := time.Now().Add(wait.Limit)
 	expect := func(name string, look func() string, pattern string, counts map[string]int) {
 		text := look()
-		for mismatch(text, pattern, counts) != "" && time.Now().Before(deadline) {
+		deadline := time.Now().Add(wait.Limit)
+		for mismatch(text, pattern, counts) != "" && time.Now().Before(deadline) && !w.t.Failed() {
 			time.Sleep(2 * time.Second)
 			text = look()
 		}
