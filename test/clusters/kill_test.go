@@ -103,7 +103,7 @@ func TestNoOrderIsLostWhenANodeIsKilled(t *testing.T) {
 					}
 				})
 
-				wait.Until(t, "a quarter of the orders have run", func() bool { return l.runs.keys(1) >= orders/4 })
+				wait.UntilCount(t, "a quarter of the orders to run", orders/4, func() int { return l.runs.keys(1) })
 				must(t, syscall.Kill(pid, syscall.SIGKILL))
 				killed := time.Now()
 				ranBefore := l.runs.keys(1)
@@ -112,9 +112,7 @@ func TestNoOrderIsLostWhenANodeIsKilled(t *testing.T) {
 				restart := time.Since(killed)
 				balancers[victim].Redirect(s.node(victim))
 
-				for done := 0; done < orders; done = s.finished.keys(consumers) {
-					wait.Until(t, "more orders are acknowledged", func() bool { return s.finished.keys(consumers) > done })
-				}
+				wait.UntilCount(t, "all acknowledgements", orders, func() int { return s.finished.keys(consumers) })
 				repeats := l.runs.total() - l.runs.keys(1)
 				t.Logf("figure: orders=%d ran_before_kill=%d restart=%.0fs repeats=%d overlaps=%d",
 					l.runs.keys(1), ranBefore, restart.Seconds(), repeats, l.overlaps.total())
@@ -157,6 +155,9 @@ func (d *database) restart(node int) {
 
 // awaitShipments waits for the outgoing message of every order.
 func (m *member) awaitShipments(orders int) {
-	wait.Until(m.t, "every outgoing message arrives", func() bool { return m.shipped.keys(1) == orders })
+	wait.UntilCount(m.t, "every outgoing message", orders, func() int { return m.shipped.keys(1) })
+	if got := m.shipped.keys(1); got != orders {
+		m.t.Errorf("got outgoing messages of %d orders, want %d", got, orders)
+	}
 	m.t.Logf("figure: outgoing=%d published_again=%d", orders, m.shipped.total()-orders)
 }

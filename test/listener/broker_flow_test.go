@@ -89,8 +89,8 @@ func (s *testEnv) catchUp(keys []string, queues int) {
 
 func (s *testEnv) allRun(keys []string) {
 	s.t.Helper()
-	wait.Until(s.t, "no key is left", func() bool {
+	wait.UntilCount(s.t, "a finished run of every key", len(keys), func() int {
 		lost, _ := s.tally(keys)
-		return lost == 0
+		return len(keys) - lost
 	})
 }

@@ -14,7 +14,8 @@ import (
 
 // Messages come in all the time while the store is away for several times as long
 // as one of them may be held. No other test runs beside it: it measures time, at the pace of
-// the real broker.
+// the real broker. The times are only figures: TestAnOutageOfTheStoreCostsNoRetry and
+// TestADrainSendsWaitingMessagesToTheGateImmediately check them under fake time.
 func TestALongOutageLosesNothingAndCostsFewRetries(t *testing.T) {
 	tier.Require(t, tier.Full)
 	d := soakTime(20*time.Second, 5*time.Minute)
@@ -45,7 +46,7 @@ func surviveOutage(t *testing.T, d time.Duration, kind string) {
 	down := time.Now()
 	wait.Until(t, "messages are held", func() bool { return min(a.held(), b.held(), leaver.held()) > 0 })
 	time.Sleep(d/2 - time.Since(down)) // what is tested is an outage of that length
-	drained := s.drainsIn(leaver, o.DrainTimeout)
+	drained := s.drains(leaver)
 	time.Sleep(d - time.Since(down))
 	held := s.inside(leaver.name)
 	server.Restart()
@@ -65,23 +66,31 @@ func surviveOutage(t *testing.T, d time.Duration, kind string) {
 	if lost > 0 || dead > 0 || retries > 3 {
 		t.Error("want nothing lost, nothing dead and at most 3 retries")
 	}
-	// Two seconds are proved where time does not depend on the machine.
-	if len(held) == 0 || resume > d/4 {
-		t.Errorf("%d held messages took %v to resume, want some, and %v at most", len(held), resume, d/4)
+	if len(held) == 0 {
+		t.Error("no message was held when the store came back")
 	}
 }
 
-// drainsIn wants m to leave within limit although the store is away, with nothing
+// drains wants m to leave although the store is away, with nothing
 // left that runs or is held. What ended when the store went may be unrecorded.
-func (s *testEnv) drainsIn(m *member, limit time.Duration) (took time.Duration) {
+func (s *testEnv) drains(m *member) (took time.Duration) {
 	s.t.Helper()
 	start := time.Now()
-	err := m.drain()
+	err := awaitDrain(s.t, m.drain)
 	took = time.Since(start)
-	if took > 2*limit || errors.Is(err, dedup.ErrDraining) {
-		s.t.Errorf("the drain took %v, want about %v at most and nothing running: %v", took, limit, err)
+	if errors.Is(err, dedup.ErrDraining) {
+		s.t.Errorf("got %v after %v, want nothing running", err, took)
 	}
 	return took
+}
+
+// awaitDrain returns the result of drain, and fails the test if it hangs.
+func awaitDrain(t *testing.T, drain func() error) error {
+	t.Helper()
+	result := make(chan error, 1)
+	go func() { result <- drain() }()
+	wait.Until(t, "the drain ends", func() bool { return len(result) > 0 })
+	return <-result
 }
 
 func (m *member) held() int { return m.Stats().WaitingForStore }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 )
 
 // traffic sends orders while a test goes on, and some of them again: as a new
@@ -65,7 +67,7 @@ func (tr *traffic) send(n int) bool {
 		if err == nil {
 			break
 		}
-		if time.Since(start) > 30*time.Second {
+		if time.Since(start) > wait.Limit {
 			tr.scene.t.Errorf("send: %v", err)
 			return false
 		}

@@ -129,7 +129,7 @@ func TestDurableRestartIsNotALossButLossyFailoverIs(t *testing.T) {
 		if loss.Missing < 2 || !loss.Replaced {
 			t.Errorf("got %+v, want missing heartbeats and another server", loss)
 		}
-	case <-time.After(30 * time.Second):
+	case <-time.After(wait.Limit):
 		t.Error("the failover was not reported")
 	}
 }

@@ -106,7 +106,7 @@ func (l *lossObserver) flagged(t *testing.T, since moment) dedup.Loss {
 			t.Error("healthy, want the loss")
 		}
 		return loss.Loss
-	case <-time.After(30 * time.Second):
+	case <-time.After(wait.Limit):
 		t.Fatal("no loss was reported")
 		return dedup.Loss{}
 	}

@@ -98,7 +98,7 @@ func (s *shop) awaitCommits() {
 }
 
 // awaitRecovery times the first new row of each consumer. Its commit is reported only after the whole batch, which
-// can take long with a backlog.
+// can take long with a backlog. TestWaitingMessageRunsSoonAfterStoreRecovers checks the time under fake time.
 func (s *shop) awaitRecovery(fault string) {
 	start := time.Now()
 	for _, c := range s.consumers {
@@ -107,7 +107,4 @@ func (s *shop) awaitRecovery(fault string) {
 	took := time.Since(start)
 	s.awaitCommits()
 	s.t.Logf("figure: %s: both consumers write %.1f s after the server is back", fault, took.Seconds())
-	if tier.Current() == tier.Long && took > 15*time.Second {
-		s.t.Errorf("%s: the recovery took %v, want at most 15 s", fault, took)
-	}
 }
