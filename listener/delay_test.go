@@ -12,7 +12,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 )
@@ -76,25 +76,27 @@ func TestABusyMessageDoesNotHurryAFailingSibling(t *testing.T) {
 }
 
 func TestARetryBudgetDoesNotOverflow(t *testing.T) {
-	start := time.Now()
-	got := strings.Join(listener.Options{
+	forever := listener.Options{
 		Key:               listener.DefaultKey(),
 		MaxReconsumeTimes: math.MaxInt32,
 		Policy:            dedup.Policy{Retention: store.MaxDuration},
-	}.Warnings(), "\n")
-	if got != "" {
-		t.Errorf("a message retried forever whose record never expires: got %s", got)
+	}
+	start := time.Now()
+	for range 1000 { // If the retries were added up one by one, each round would take seconds.
+		if got := forever.Warnings(); len(got) > 0 {
+			t.Fatalf("a message retried forever whose record never expires: got %q", got)
+		}
+		if time.Since(start) > wait.Limit {
+			t.Fatal("the time to check the options grows with the number of retries")
+		}
 	}
 	_, err := listener.NewDedupConcurrentListener("g", busy{}, listener.Options{
 		MaxReconsumeTimes: math.MaxInt32, DelayLevels: []time.Duration{time.Millisecond},
 		Policy: dedup.Policy{Lease: 600 * time.Hour},
 	})
-	got = fmt.Sprint(err)
+	got := fmt.Sprint(err)
 	if !strings.Contains(got, "outlast all retries (596h38m53.646s)") { // 7m30s of them on its last delivery
 		t.Errorf("2^31-1 retries of a millisecond: got %q", got)
-	}
-	if took := time.Since(start); tier.Current() == tier.Long && took > time.Second {
-		t.Errorf("took %v", took)
 	}
 }
 

@@ -87,10 +87,30 @@ func replaceWhileCallersAdd(t *testing.T, keys int) {
 	for i := range slowest {
 		least = min(least, time.Duration(slowest[i].Load()))
 	}
-	t.Logf("%d keys each, the slowest call took %v in the best round", added[0], least)
-	if least > most {
+	if tier.Current() == tier.Long {
+		t.Logf("figure: %d keys each, the slowest call took %v in the best round", added[0], least)
+	} else if least > most {
 		t.Errorf("Seen took %v or more in every round, want less than %v", least, most)
 	}
+}
+
+func TestSeenDoesNotWaitForTheScanOfARebuild(t *testing.T) {
+	t.Parallel()
+	x := &table{}
+	kept(t, x, 1000, filter.ManagerOptions{}, func(t *testing.T, m *filter.Manager) {
+		x.complete(0, 10_000)
+		synctest.Sleep(time.Minute) // The rebuild starts, and its scan follows a minute later.
+		x.set(nil, true)
+		before := len(x.asked())
+		synctest.Sleep(time.Minute)
+		if len(x.asked()) == before {
+			t.Fatal("got no scan, want one that hangs")
+		}
+		start := time.Now()
+		if known := m.Seen(key(0)); !known || time.Since(start) > 0 {
+			t.Errorf("got %t after %v, want a known key immediately", known, time.Since(start))
+		}
+	})
 }
 
 func raise(most *atomic.Int64, n int64) {

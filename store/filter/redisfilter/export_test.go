@@ -12,6 +12,11 @@ import (
 // Hurry has Run look after the filter more often.
 func (f *Filter) Hurry(every time.Duration) { f.every = every }
 
+// AssumeFilled has Seen ask Redis, as it does once Run has found a filter there.
+func (f *Filter) AssumeFilled() {
+	f.cached.Store(&cachedState{state{Now: &generation{Bytes: blockBits}}, time.Now().Add(time.Hour)})
+}
+
 // ViewTime is how long a consumer may go on without knowing of a new filter.
 const ViewTime = stateLifetime
 

@@ -4,16 +4,17 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/testserver"
-	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/tier"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/filter/redisfilter"
@@ -200,9 +201,31 @@ func TestFilterLostByRedisIsRebuilt(t *testing.T) {
 	if f.Seen(key(1 << 20)) {
 		t.Error("a new key costs a read while Redis is not responding")
 	}
-	most := tier.Pick(wait.Limit/2, wait.Limit/2, time.Second) // The client alone would wait for wait.Limit.
-	if took := time.Since(start); took > most {
+	if took := time.Since(start); took > wait.Limit/2 { // The client alone would wait for wait.Limit.
 		t.Errorf("Seen took %v with a silent Redis, want about 0.1 s", took)
+	}
+}
+
+func TestSeenWaitsATenthOfASecondForASilentRedis(t *testing.T) {
+	t.Parallel()
+	for _, obeysDeadlines := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			conn, silent := net.Pipe()
+			client := redis.NewClient(&redis.Options{
+				Addr:        "127.0.0.1:0", // The client would look up a host name, which is not possible in a bubble.
+				Dialer:      func(context.Context, string, string) (net.Conn, error) { return conn, nil },
+				ReadTimeout: time.Minute, ContextTimeoutEnabled: obeysDeadlines,
+			})
+			defer client.Close()
+			defer silent.Close()
+			f := member(t, client, "silent", newTable(t))
+			f.AssumeFilled()
+			start := time.Now()
+			if seen := f.Seen(key(1)); seen || time.Since(start) != 100*time.Millisecond {
+				t.Errorf("ContextTimeoutEnabled=%t: got %t after %v, want a new key after 100ms",
+					obeysDeadlines, seen, time.Since(start))
+			}
+		})
 	}
 }
 
