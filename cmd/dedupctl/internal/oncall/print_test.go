@@ -6,11 +6,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/cmd/dedupctl/internal/cli"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/status"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/catalog"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/tool/ops"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/memstore"
 )
 
 type fullDisk struct{}
@@ -63,6 +66,21 @@ type exported struct {
 	err               error
 	note              *catalog.Code
 	facts             ops.ExportFacts
+	details           ops.MessageDetails
+}
+
+// conflictDetails returns the details of a dead letter that is a conflict, which only package ops can set.
+func conflictDetails(t *testing.T) ops.MessageDetails {
+	t.Helper()
+	records, _ := memstore.New(memstore.Options{})             // The options are valid.
+	a, _ := ops.New(records, ops.Options{Application: "shop"}) // So are these.
+	k := store.Key{Application: "shop", Topic: "orders", ID: "A"}
+	errSave := status.SaveDeadLetters(t.Context(), records, status.Failure{Key: k, Conflict: true, Died: time.Now()})
+	letters, err := a.DeadLetters(t.Context(), ops.Selection{})
+	if len(letters.Open) != 1 {
+		t.Fatalf("got %+v, %v, %v; want one dead letter", letters, errSave, err)
+	}
+	return letters.Open[0].Message.MessageDetails
 }
 
 // export returns the business key, the amount and the note of each CSV row.
@@ -72,6 +90,7 @@ func export(t *testing.T, letters ...exported) (rows []string) {
 	var merged deadLetterRows
 	for _, l := range letters {
 		e := ops.Entry{Key: store.Key{Topic: l.topic, ID: l.id}, Message: &ops.MessageRef{Note: l.note}}
+		e.Message.MessageDetails = l.details
 		merged.add(e, []ops.FieldValue{{Text: l.amount, Err: l.err}}, l.facts)
 	}
 	if err := merged.write(rowWriter{out: &out}); err != nil {
@@ -123,6 +142,9 @@ func TestAnExportMergesOnlyCertainDuplicates(t *testing.T) {
 		"another fingerprint": {
 			[]exported{with(ops.ExportFacts{Fingerprint: 1}), with(ops.ExportFacts{Fingerprint: 2})},
 			[]string{"A 1", "A 1" + later},
+		},
+		"a conflict": {
+			twice(exported{id: "A", amount: "1", details: conflictDetails(t)}), []string{"A 1", "A 1" + later},
 		},
 		"no body": {
 			twice(exported{id: "A", err: errNoBody}), []string{"A (body not found)", "A (body not found)" + later},
