@@ -210,7 +210,6 @@ linters:
       - {path: _test\.go, linters: [errcheck, errorlint, gocritic, ineffassign, lll, revive, rowserrcheck, sqlclosecheck]}
       - {path: txwatch/rows\.go, source: io\.EOF, linters: [errorlint]} # database/sql compares io.EOF with ==, too
       - {source: '"[^"]*cancelled', linters: [misspell]} # a stored error class, a log attribute and a metric
-      - {path: ^test/, text: Use Vals instead, linters: [staticcheck]} # three loops still call ScanIterator.Next
       - {path: ^sample/, source: defer .*Close\(\), linters: [errcheck]} # the program is exiting
       - {source: "^//\t", linters: [lll]} # a command or a table in a doc comment cannot be wrapped
 

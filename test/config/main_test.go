@@ -66,8 +66,8 @@ func clean() error {
 	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit)
 	defer cancel()
 	names := client.Scan(ctx, 0, prefix+"*", 1000).Iterator()
-	for names.Next(ctx) {
-		if err := client.Del(ctx, names.Val()).Err(); err != nil {
+	for name := range names.Vals(ctx) {
+		if err := client.Del(ctx, name).Err(); err != nil {
 			return err
 		}
 	}

@@ -116,8 +116,8 @@ func (v servers) removeRecords(s workload) {
 		return
 	}
 	pipe := v.redis.Pipeline()
-	for names := v.redis.Scan(ctx, 0, s.Prefix+"*", 1000).Iterator(); names.Next(ctx); {
-		pipe.Unlink(ctx, names.Val())
+	for name := range v.redis.Scan(ctx, 0, s.Prefix+"*", 1000).Iterator().Vals(ctx) {
+		pipe.Unlink(ctx, name)
 	}
 	_, _ = pipe.Exec(ctx)
 }

@@ -67,8 +67,8 @@ func (l *lossObserver) awaitHeartbeats(t *testing.T, n int64) {
 	var latest atomic.Int64
 	look := func(ctx context.Context, server *redis.Client) error {
 		names := server.Scan(ctx, 0, "dedup:{*}billing:*", 1000).Iterator()
-		for names.Next(ctx) {
-			if number, err := server.Get(ctx, names.Val()).Int64(); err == nil && number > latest.Load() {
+		for name := range names.Vals(ctx) {
+			if number, err := server.Get(ctx, name).Int64(); err == nil && number > latest.Load() {
 				latest.Store(number)
 			}
 		}
