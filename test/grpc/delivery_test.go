@@ -348,7 +348,7 @@ func TestRenewedMessagesOfOnePollAreEachSettled(t *testing.T) {
 			t.Run(name+" from "+source, func(t *testing.T) {
 				t.Parallel()
 				f, d := newFixture(t, 5)
-				d.setRetriesWithPause(5, 10*time.Minute)
+				d.setRetriesWithDelay(5, 10*time.Minute)
 				r := d.useRelay()
 				d.change = useShortInvisible
 				released, release := context.WithCancel(f.Context())
@@ -551,16 +551,16 @@ func TestAFailedLastDeliveryIsRecordedAsDead(t *testing.T) {
 	}
 }
 
-func TestARetryWaitsForThePauseOfTheGroup(t *testing.T) {
+func TestARetryWaitsForTheDelayOfTheGroup(t *testing.T) {
 	t.Parallel()
-	const pause = 8 * time.Second
+	const delay = 8 * time.Second
 	f, d := newFixture(t, 1)
-	d.setRetriesWithPause(1, pause)
+	d.setRetriesWithDelay(1, delay)
 	var failedAt atomic.Pointer[time.Time]
 	f.Handle = func(ctx context.Context, m brokertest.Message, run int) error {
 		now := time.Now()
-		if before := failedAt.Swap(&now); before != nil && now.Sub(*before) < pause {
-			t.Errorf("the message came again after %v, want %v or more", now.Sub(*before), pause)
+		if before := failedAt.Swap(&now); before != nil && now.Sub(*before) < delay {
+			t.Errorf("the message came again after %v, want %v or more", now.Sub(*before), delay)
 		}
 		return brokertest.FailByKey(ctx, m, run)
 	}

@@ -148,12 +148,12 @@ func newFixture(t *testing.T, retries int) (*brokertest.Fixture, *driver) {
 }
 
 // setRetries has the group retry a message that often, each time after a second.
-func (d *driver) setRetries(n int) { d.setRetriesWithPause(n, time.Second) }
+func (d *driver) setRetries(n int) { d.setRetriesWithDelay(n, time.Second) }
 
-func (d *driver) setRetriesWithPause(n int, pause time.Duration) {
+func (d *driver) setRetriesWithDelay(n int, delay time.Duration) {
 	d.retries = n
 	d.UpdateGroup(rmqcluster.GroupSettings{"retryMaxTimes": n, "groupRetryPolicy": map[string]any{
-		"type": "CUSTOMIZED", "customizedRetryPolicy": map[string]any{"next": []int64{pause.Milliseconds()}},
+		"type": "CUSTOMIZED", "customizedRetryPolicy": map[string]any{"next": []int64{delay.Milliseconds()}},
 	}})
 }
 

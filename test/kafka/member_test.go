@@ -210,15 +210,15 @@ func (m *member) transact(ctx context.Context, o kafkalistener.Options, kafka []
 
 // handle notes its end, and fails now and then.
 func (m *member) handle(ctx context.Context, r *kgo.Record) error {
-	pause := rand.N(20 * time.Millisecond)
+	work := rand.N(20 * time.Millisecond)
 	switch n := rand.IntN(1000); {
 	case n < 3:
-		pause = time.Second
+		work = time.Second
 	case n < 30:
-		pause = rand.N(100 * time.Millisecond)
+		work = rand.N(100 * time.Millisecond)
 	}
 	select {
-	case <-time.After(pause):
+	case <-time.After(work):
 	case <-ctx.Done():
 		return ctx.Err()
 	}

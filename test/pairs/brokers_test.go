@@ -38,7 +38,7 @@ type rocketMQ struct {
 }
 
 func newRocketMQ(s *scenario) *rocketMQ {
-	levels := append(slices.Repeat([]time.Duration{retryPause}, 17), requestedPause)
+	levels := append(slices.Repeat([]time.Duration{retryDelay}, 17), requestedDelay)
 	server := rmqtest.Start(s.t, rmqtest.Options{Queues: 1, DelayLevels: levels})
 	must(s.t, errors.Join(server.CreateTopic(payments, 1), server.CreateTopic(refunds, 1)))
 	return &rocketMQ{s, server}
@@ -99,7 +99,7 @@ func (b *rocketMQ) consume(ctx context.Context, topics []string) error {
 		consumer.WithNameServer([]string{b.server.NameServer()}), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
 	}
 	if b.s.is("listener", "orderly") {
-		options = append(options, consumer.WithSuspendCurrentQueueTimeMillis(retryPause))
+		options = append(options, consumer.WithSuspendCurrentQueueTimeMillis(retryDelay))
 	}
 	if !b.s.is("client hook", "none") {
 		options = append(options, consumer.WithInterceptor(b.intercept))
@@ -230,7 +230,7 @@ var kafkaOrders = map[string]kafkalistener.Order{
 func (b *kafka) consume(ctx context.Context, topics []string) error {
 	o := kafkalistener.Options{
 		Fingerprint: b.s.fingerprint(), Logger: b.s.logger(),
-		Order: kafkaOrders[b.s.testCase["listener"]], Retries: retryPauses, Guard: b.s.guard(), NoSweep: true,
+		Order: kafkaOrders[b.s.testCase["listener"]], Retries: retryDelays, Guard: b.s.guard(), NoSweep: true,
 		PauseAfter: b.s.pauseAfter(),
 	}
 	for _, topic := range topics {
@@ -300,7 +300,7 @@ func (b *anyClient) send(messages ...message) {
 func (b *anyClient) consume(ctx context.Context, topics []string) error {
 	o := anylistener.Options{
 		Fingerprint: b.s.fingerprint(), KeyWithoutTag: b.s.withoutTag(), Logger: b.s.logger(),
-		Retries: retryPauses, Guard: b.s.guard(), NoSweep: true,
+		Retries: retryDelays, Guard: b.s.guard(), NoSweep: true,
 	}
 	subscribed := map[string]chan message{}
 	for _, topic := range topics {

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	pauseTime    = (retries + 2) * retryPause // would use up all retries of a message
+	pauseTime    = (retries + 2) * retryDelay // would use up all retries of a message
 	failedProbes = maxAttempts                // would use up all its attempts
 	probeSpacing = 100 * time.Millisecond     // the shortest interval between two probes
 )

@@ -125,7 +125,7 @@ func (s *scenario) check(end ending) {
 	s.checkProbes()
 	s.checkEffects(end)
 	s.checkSettings()
-	s.checkPauses()
+	s.checkDelays()
 	s.checkInventory(end)
 	if end == dead && !strings.Contains(s.logged(), "moving a message to the dead-letter queue") {
 		s.t.Error("rule 5: the dead letter is not in the log")
@@ -258,9 +258,9 @@ func (s *scenario) checkSettings() {
 	}
 }
 
-// checkPauses checks only lower bounds, which hold on a busy machine, too.
-func (s *scenario) checkPauses() {
-	usual := retryPause
+// checkDelays checks only lower bounds, which hold on a busy machine, too.
+func (s *scenario) checkDelays() {
+	usual := retryDelay
 	if s.is("listener", "orderly with defaults") {
 		usual = time.Second
 	}
@@ -277,9 +277,9 @@ func (s *scenario) checkPauses() {
 	check(probes+subject, s.times(probes+subject), probeSpacing)
 	check(verifierCalls, s.times(verifierCalls), usual)
 	if s.is("code", "RetryAfter once") && s.expect().runs == 2 && !s.stepIsUnsupported() && !s.unprotected() {
-		checkFirst(runs+subject, requestedPause)
+		checkFirst(runs+subject, requestedDelay)
 	}
 	if !s.shadow() && s.is("pause", "none") { // A listener may compute the key of a paused message and discard it.
-		checkFirst(keyCalls, requestedPause)
+		checkFirst(keyCalls, requestedDelay)
 	}
 }

@@ -21,12 +21,12 @@ import (
 const (
 	retries        = 6
 	maxAttempts    = 2
-	retryPause     = 100 * time.Millisecond
-	requestedPause = 400 * time.Millisecond // for RetryAfter
+	retryDelay     = 100 * time.Millisecond
+	requestedDelay = 400 * time.Millisecond // for RetryAfter
 )
 
 var (
-	retryPauses = slices.Repeat([]time.Duration{retryPause}, retries)
+	retryDelays = slices.Repeat([]time.Duration{retryDelay}, retries)
 	errFailure  = errors.New("failure")
 
 	storeDownActions = map[string]dedup.StoreDownAction{
@@ -128,7 +128,7 @@ func (s *scenario) customKey(m *key.Message) (string, error) {
 		// The orderly listener ignores the error of a call that comes before the client has delivered the message.
 		early := s.orderly() && m.Property("CONSUME_START_TIME") == ""
 		if early || s.record(keyCalls) == 1 {
-			return "", dedup.RetryAfter(errFailure, requestedPause)
+			return "", dedup.RetryAfter(errFailure, requestedDelay)
 		}
 	}
 	var order struct{ No string }
@@ -181,7 +181,7 @@ func (s *scenario) handle(ctx context.Context, tx *sql.Tx, m message, change fun
 	case s.is("code", "fails"), s.is("code", "fails once") && first:
 		return errFailure
 	case s.is("code", "RetryAfter once") && first:
-		return dedup.RetryAfter(errFailure, requestedPause)
+		return dedup.RetryAfter(errFailure, requestedDelay)
 	case s.is("code", "NotStarted once") && first:
 		return dedup.NotStarted(errFailure)
 	case s.is("code", "NotStarted joined"):
