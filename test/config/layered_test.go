@@ -128,7 +128,9 @@ func TestConsumersStartWithoutCacheLayerAndWarn(t *testing.T) {
 			before := len(logged.String())
 			c := inLayers(t, row.address)
 			c.Store.Redis.ReadTimeout = time.Hour // Only the limit of the check can end the wait for a silent cache.
+			start := time.Now()
 			works(t, c)
+			t.Logf("figure: the store has worked after %.1f s", time.Since(start).Seconds())
 			said := logged.String()[before:]
 			if !strings.Contains(said, "level=ERROR") || !strings.Contains(said, row.says) ||
 				!strings.Contains(said, "duplicates go to the database") {

@@ -369,9 +369,10 @@ func (f *fleet) activeQueues(from int) int {
 // awaitCommits waits until the broker has the group's offset at the end of every queue.
 func (f *fleet) awaitCommits() {
 	for queue := range chaosQueues {
-		end := int(f.Offset(rmqcluster.MaxOffset, orders, queue))
-		wait.UntilCount(f.T, fmt.Sprint("the end of queue ", queue), end, func() int {
-			return int(f.Offset(rmqcluster.QueryOffset, orders, queue))
-		})
+		what := fmt.Sprint("the end of queue ", queue)
+		committed := func() int { return int(f.Offset(rmqcluster.QueryOffset, orders, queue)) }
+		end := func() int { return int(f.Offset(rmqcluster.MaxOffset, orders, queue)) }
+		wait.UntilCount(f.T, what, end(), committed)
+		f.Await(what, func() bool { return committed() == end() }) // The last messages reach their queue late.
 	}
 }

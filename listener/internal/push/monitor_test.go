@@ -282,16 +282,29 @@ func TestUnreadableMessagesAreFoundAfterAChangeOfTheRoute(t *testing.T) {
 	})
 }
 
+// recordedClient passes on the calls of a rebalancer.
+type recordedClient struct {
+	rebalancingClient
+	calls chan string
+}
+
+func (c recordedClient) UpdateTopicRouteInfo() { c.calls <- "routes" }
+func (c recordedClient) RebalanceIfNotPaused() { c.calls <- "rebalance" }
+
 func TestTheClientRebalancesWhenARouteHasOtherQueues(t *testing.T) {
 	withMember(t, func(t *testing.T, m *member) {
 		m.run()
-		var changes atomic.Int64
-		m.monitor.onRouteChange = func() { changes.Add(1) }
+		client := recordedClient{calls: make(chan string, 10)}
+		m.stopMonitor()
+		m.stopMonitor = m.startMonitor(&rebalancer{client: client, routeChanged: make(chan struct{}, 1)})
 		m.wantPoll()
-		wantEqual(t, "the changes with the same queues", changes.Load(), 0)
+		wantEqual(t, "the calls with the same queues", len(client.calls), 0)
 		m.applied.Strategy("billing", "me", []*primitive.MessageQueue{{Topic: ordersTopic, BrokerName: "a"}}, []string{"me"})
 		m.wantPoll()
-		wantEqual(t, "the changes with another queue", changes.Load(), 1)
+		if len(client.calls) != 2 {
+			t.Fatalf("got %d calls with another queue, want 2", len(client.calls))
+		}
+		wantEqual(t, "the calls", []string{<-client.calls, <-client.calls}, []string{"routes", "rebalance"})
 	})
 }
 
