@@ -27,9 +27,9 @@ const (
 // sendTimeout is how long the listener waits for the response to a send.
 const sendTimeout = 10 * time.Second
 
-// TestRetriesSurviveAFailover kills the master when it has stored retries that its replica lacks.
+// TestRetriesSurviveAFailover kills the master when it has stored retries that its replica lacks. It runs alone,
+// because beside the other scenarios its servers need minutes to start.
 func TestRetriesSurviveAFailover(t *testing.T) {
-	t.Parallel()
 	tier.Require(t, tier.Long)
 	if underTest() != v5 {
 		t.Skip("the test starts its own servers, so it does not depend on the deployment")
