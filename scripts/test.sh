@@ -5,7 +5,7 @@
 #                           needs only Go and bash, and reports an unavailable server as "not run".
 #   scripts/test.sh full    also every other feature, with the race detector and a browser. It needs Debian, or Ubuntu
 #                           with chromedriver. A missing server fails.
-#   scripts/test.sh long    takes hours. Each of its parts takes at most 45 minutes, and also runs alone:
+#   scripts/test.sh long    takes hours. Each of its parts takes at most an hour, and also runs alone:
 #     long engine           the simulations with many seeds
 #     long stores           the stores with large sizes and in every configuration
 #     long chaos            consumers that are killed and paused while their stores fail

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154 # test.sh, phases.sh and full.sh set what is not set here
-# The long tier of test.sh, which reads this file. Each part takes at most 45 minutes on two cores.
+# The long tier of test.sh, which reads this file. Each part takes at most an hour on two cores.
 
 long_parts='engine stores chaos transactions kills brokers tool mysql clusters versions rocketmq-4 proxy grpc'
 long_parts+=' grpc-local stalls'
