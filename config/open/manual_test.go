@@ -1,10 +1,11 @@
-package config_test
+package open_test
 
 import (
 	"context"
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -43,7 +44,7 @@ func (e event) key(t *testing.T, expression string) string {
 // inManual returns the text that the group in pattern matches in a page, once for each language.
 func inManual(t *testing.T, file, pattern string) (texts []string) {
 	t.Helper()
-	for _, name := range []string{"../docs/" + file, "../docs/zh/" + file} {
+	for _, name := range []string{"../../docs/" + file, "../../docs/zh/" + file} {
 		page, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
@@ -75,7 +76,16 @@ func cdcSnippet(t *testing.T, source string) []string {
 // loadTopics loads a file into which a reader has pasted a topics section.
 func loadTopics(t *testing.T, section string) config.Config {
 	t.Helper()
-	return load(t, "rocketmq: {name_servers: [10.0.0.1:9876], group: billing}\nstore: {type: memory}\n"+section)
+	file := filepath.Join(t.TempDir(), "dedup.yaml")
+	text := "rocketmq: {name_servers: [127.0.0.1:1], group: billing}\nstore: {type: memory}\n" + section
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := config.Load(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cfg
 }
 
 func TestTheManualsPathForARenamedFieldKeepsTheKey(t *testing.T) {
