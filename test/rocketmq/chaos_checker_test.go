@@ -17,8 +17,8 @@ type verdict struct {
 	wasted  int // runs with an attempt number that failures, kills and unconfirmed claims do not explain
 	repeats int // runs of a key whose previous run did not fail
 
-	// unconfirmed counts the runs whose attempt number is one too high because an outage started between a claim and its
-	// response. MaxAttempts does not count such a claim.
+	// unconfirmed counts the runs whose attempt number is too high because an earlier claim of their key, or its release,
+	// got no response. MaxAttempts does not count such a claim.
 	unconfirmed int
 }
 
@@ -28,7 +28,7 @@ func judge(sent map[string]position, events []event) (v verdict) {
 	runs := map[position]int{}
 	failures := map[position]int{}
 	kills := map[position]int{}
-	cut := map[position]int{}
+	cut := map[string]int{}
 	for _, p := range sent {
 		newest[p.queue] = -1
 	}
@@ -40,13 +40,8 @@ func judge(sent map[string]position, events []event) (v verdict) {
 				kills[position{queue, index}]++
 				kills[position{queue, index + 1}]++
 			}
-		case down:
-			for queue, index := range newest {
-				if p := (position{queue, index}); !done[p] {
-					cut[p] = 1
-				}
-				cut[position{queue, index + 1}] = 1
-			}
+		case unanswered:
+			cut[e.id]++
 		case failed:
 			failures[p]++
 		case succeeded:
@@ -56,8 +51,8 @@ func judge(sent map[string]position, events []event) (v verdict) {
 			v.early += count(p.index > 0 && !done[position{p.queue, p.index - 1}])
 			v.late += count(p.index < newest[p.queue])
 			excess := e.attempt - 1 - failures[p] - kills[p]
-			v.wasted += count(excess > cut[p])
-			v.unconfirmed += count(excess > 0 && excess <= cut[p])
+			v.wasted += count(excess > cut[e.id])
+			v.unconfirmed += count(excess > 0 && excess <= cut[e.id])
 			v.repeats += count(runs[p] > failures[p])
 			runs[p]++
 			newest[p.queue] = max(newest[p.queue], p.index)
@@ -78,7 +73,7 @@ func count(b bool) int {
 func longestStall(sent map[string]position, events []event) (longest time.Duration) {
 	last := map[int]int64{}
 	for _, e := range events {
-		if p, ok := sent[e.id]; ok {
+		if p, ok := sent[e.id]; ok && e.what != unanswered {
 			if before, ok := last[p.queue]; ok {
 				longest = max(longest, time.Duration(e.at-before)*time.Millisecond)
 			}
@@ -90,7 +85,7 @@ func longestStall(sent map[string]position, events []event) (longest time.Durati
 
 func TestTheCheckerOfOrderFindsEachFault(t *testing.T) {
 	sent := map[string]position{"a": {0, 0}, "b": {0, 1}}
-	kinds := map[byte]string{'<': started, '>': succeeded, '!': failed, 'x': killed, '_': down}
+	kinds := map[byte]string{'<': started, '>': succeeded, '!': failed, 'x': killed, '_': unanswered}
 	for history, want := range map[string]verdict{ // Each word is a kind, a key and an attempt.
 		"<a1 !a1 <a2 >a2 <b1 >b1":     {},
 		"<a1 >a1 x-0 <a2 >a2 <b1 >b1": {repeats: 1},
@@ -98,8 +93,9 @@ func TestTheCheckerOfOrderFindsEachFault(t *testing.T) {
 		"<a1 <b1 >b1 >a1":             {early: 1, late: 1},
 		"<a1 >a1 <b1 >b1 x-0 <a1":     {late: 1, repeats: 1},
 		"<a2 >a2 <b1 >b1":             {wasted: 1},
-		"_-0 <a2 >a2 <b2 >b2":         {unconfirmed: 1, wasted: 1},
-		"_-0 <a3 >a3 <b1 >b1":         {wasted: 1},
+		"_a0 <a2 >a2 <b2 >b2":         {unconfirmed: 1, wasted: 1},
+		"_a0 <a3 >a3 <b1 >b1":         {wasted: 1},
+		"_a0 _a0 <a3 >a3 <b1 >b1":     {unconfirmed: 1},
 	} {
 		var events []event
 		for word := range strings.FieldsSeq(history) {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2"
@@ -20,6 +21,7 @@ import (
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/test/killtest"
 )
@@ -58,13 +60,16 @@ func runProcess(settings string) error {
 		Guard: dedup.Options{Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)).With("instance", p.Instance)},
 	}
 	handle := p.handle
+	patient := killtest.Patient{Store: records}
+	var s store.Store = &reportingStore{Patient: patient, instance: p.Instance}
 	if p.Killtest {
+		s = patient
 		o.Guard = dedup.Options{Logger: slog.New(slog.DiscardHandler), Observer: dedup.ObserverFunc(killtest.Observe)}
 		handle = func(_ context.Context, m *primitive.MessageExt) error {
 			return killtest.Handle(m.Body, m.Queue.QueueId, m.QueueOffset)
 		}
 	}
-	l, err := listener.NewDedupOrderlyListener(p.Name, killtest.Patient{Store: records}, o)
+	l, err := listener.NewDedupOrderlyListener(p.Name, s, o)
 	if err != nil {
 		return err
 	}
@@ -114,6 +119,41 @@ func (p *process) runPlain() error {
 	event{what: ready, instance: p.Instance}.print(os.Stdout)
 	_, _ = io.Copy(io.Discard, os.Stdin) // An error ends the process, too.
 	return c.Shutdown()
+}
+
+// reportingStore prints one event for each claim that got no response, or whose release got none before its handler
+// started. An outage causes such claims, and so does a timeout on a busy machine.
+type reportingStore struct {
+	killtest.Patient
+	instance string
+	reported sync.Map // by owner ID, because a call is retried with the same one
+}
+
+func (s *reportingStore) Claim(ctx context.Context, claims []store.Claim) {
+	s.Patient.Claim(ctx, claims)
+	for _, c := range claims {
+		if c.Err != nil && store.ErrorClassOf(c.Err) == store.MaybeApplied {
+			s.report(c.Key, c.Owner)
+		}
+	}
+}
+
+func (s *reportingStore) Settle(ctx context.Context, settlements []store.Settlement) {
+	s.Patient.Settle(ctx, settlements)
+	for _, e := range settlements {
+		// A canceled or invalid release is the caller's fault, so it excuses nothing.
+		lost := e.Err != nil && store.ErrorClassOf(e.Err) != store.NotRetryable &&
+			!errors.Is(e.Err, context.Canceled) && !errors.Is(e.Err, store.ErrNotOwner)
+		if lost && e.End == store.Release && !e.Ran {
+			s.report(e.Key, e.Owner)
+		}
+	}
+}
+
+func (s *reportingStore) report(k store.Key, owner store.Owner) {
+	if _, again := s.reported.LoadOrStore(owner, true); !again && !k.CountsRuns() {
+		event{what: unanswered, id: k.ID, instance: s.instance}.print(os.Stdout)
+	}
 }
 
 // tombstone returns the name of a file that exists from the kill of an instance until its next start.
@@ -171,7 +211,7 @@ const (
 	ready  = "ready"
 	killed = "killed"
 
-	down = "down" // The store is down.
+	unanswered = "unanswered" // A claim or its release got no response.
 )
 
 func (e event) print(w io.Writer) {
