@@ -344,7 +344,9 @@ func TestTwoListenersOfOneGroupWithDifferentTopicsLogAWarning(t *testing.T) {
 					err = errors.Join(client.Subscribe(m.topic, selector, l.Each(succeed)), l.Attach(t.Context(), client))
 				} else {
 					client := consumerOf(t, l, options...)
-					err = errors.Join(client.Subscribe(m.topic, selector, l.Each(succeed)), client.Start())
+					if err = client.Subscribe(m.topic, selector, l.Each(succeed)); err == nil {
+						wait.UntilSuccess(t, "start the consumer", client.Start)
+					}
 				}
 				if c.firstStopped {
 					err = errors.Join(err, l.Close())

@@ -55,7 +55,12 @@ func ExampleDedupOrderlyListener() {
 		}
 		return nil
 	})))
-	check(l.Run(ctx))
+	for range 10 { // after a timeout at the start, it is safe to try again
+		if err = l.Run(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			break
+		}
+	}
+	check(err)
 	// Output:
 	// created
 	// paid fails

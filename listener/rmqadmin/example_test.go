@@ -2,6 +2,7 @@ package rmqadmin_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 
@@ -18,7 +19,13 @@ func ExampleCreateTopic() {
 	nameServers := []string{broker.NameServer()}
 
 	for range 2 { // the second call finds the topic and changes nothing
-		fmt.Println(rmqadmin.CreateTopic(context.Background(), "orders", 4, nameServers, rmqadmin.Options{}))
+		for range 10 { // after a timeout, it is safe to try again
+			err = rmqadmin.CreateTopic(context.Background(), "orders", 4, nameServers, rmqadmin.Options{})
+			if !errors.Is(err, context.DeadlineExceeded) {
+				break
+			}
+		}
+		fmt.Println(err)
 	}
 	// Output:
 	// <nil>

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/dedup/key"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/store/redisstore"
@@ -43,7 +44,12 @@ func TestBrokerAStartErrorHasARemedy(t *testing.T) {
 		if err := push.Subscribe(s.Topic, consumer.MessageSelector{}, l.Each(s.failsEveryTenthOnce)); err != nil {
 			t.Fatal(err)
 		}
-		pushtest.WantError(t, push.Start(), c.want)
+		wait.Until(t, "a start without a stall", func() bool { // A timeout has a different remedy.
+			stalls := wait.WatchStalls(t.Context())
+			err = push.Start()
+			return stalls.Count() == 0
+		})
+		pushtest.WantError(t, err, c.want)
 		_ = l.Close() // It has not started.
 	}
 }

@@ -170,7 +170,7 @@ func (f *fixture) awaitOffset(c plainConsumer, want int) {
 }
 
 func (f *fixture) brokers() (rmq.GroupClient, rmq.QueueSet) {
-	client := rmq.NewClient(remoting.Caller{}, func() []string { return []string{f.broker.NameServer()} })
+	client := rmq.NewClient(remoting.Caller{Timeout: wait.Limit}, func() []string { return []string{f.broker.NameServer()} })
 	return rmq.NewGroupClient(client, rmq.Settings{Group: "billing"}), rmq.QueueSet{Topic: "orders", Master: f.broker.NameServer()}
 }
 

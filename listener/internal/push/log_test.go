@@ -23,6 +23,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/rlog"
 
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/pushtest"
+	"github.com/rocketmq-dedup/rocketmq-dedup-go/internal/testkit/wait"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/earlytest"
 	"github.com/rocketmq-dedup/rocketmq-dedup-go/listener/internal/push"
@@ -225,9 +226,10 @@ func startTwoListeners(t *testing.T) {
 			t.Fatal(err)
 		}
 		succeed := func(context.Context, *primitive.MessageExt) error { return nil }
-		if err := errors.Join(c.Subscribe(group, listener.Tags(), l.Each(succeed)), c.Start()); err != nil {
+		if err := c.Subscribe(group, listener.Tags(), l.Each(succeed)); err != nil {
 			t.Fatal(err)
 		}
+		wait.UntilSuccess(t, "start the consumer", c.Start)
 	}
 }
 
